@@ -20,6 +20,7 @@ from springtide.wire.documents import decode
 from springtide.wire.gang_records import CacheEntry, encode_cache
 from springtide.wire.source import InputSource
 from tests.support.reference.gang_history import History
+from tests.support.reference.gang_history_dra import FORMS, DraView
 from tests.support.reference.gang_laws import Laws
 from tests.support.sampling import exhaustive
 
@@ -31,8 +32,12 @@ STEP_S_MAX = 60
 
 
 class Run:
-    def __init__(self, seed):
+    """With a `form`, the devices come from DRA, and claims outlast their pods by `lag_s`."""
+
+    def __init__(self, seed, form="", lag_s=0):
         self.history = History(seed)
+        self._dra = DraView(self.history, form, lag_s) if form else None
+        self._view = self._dra or self.history
         self.config = CONFIGS[seed % len(CONFIGS)]
         self.laws = Laws(self.history, waits_for_home=self.config is HOLD)
         self.scheduler = GangScheduler(policy_for, (FairShare(),))
@@ -46,13 +51,14 @@ class Run:
         now_s = history.now_s
         while now_s < history.end_s:
             history.advance(now_s)
-            has_changed = self._read(history.objects())
+            has_changed = self._read(self._view.objects())
             if now_s >= self._restart_s:
                 self._restart()
             result = self._result = self._cycle()
             is_busy = has_changed or result.assignments or result.evictions
             step_s = 2 if is_busy else min(8 * step_s, STEP_S_MAX)
-            now_s = max(ceil(min(now_s + step_s, history.next_s, result.due_s)), now_s + 1)
+            next_s = min(now_s + step_s, history.next_s, self._view.next_s, result.due_s)
+            now_s = max(ceil(next_s), now_s + 1)
         return self.laws.broken
 
     def _read(self, objects):
@@ -69,6 +75,10 @@ class Run:
         self._forget_ended()
         result = self.scheduler.run_cycle(*self._snapshot, now_s=self.history.now_s)
         published = (entry.eviction for entry in stored_entries(self.scheduler.history, {}))
+        for item in result.assignments if self._dra else ():
+            (claim,) = item.holding.device_claims
+            devices = [device.device for device in claim.allocation.devices]
+            self._dra.allocate(item.task.pod.name, item.node, devices)
         self.laws.check(
             {item.task.pod.name: item.node for item in result.assignments},
             [item.task.pod.name for item in result.evictions],
@@ -93,7 +103,7 @@ class Run:
 
     def _read_nominations(self):
         """A first cycle sees what the previous leader has written on the pods."""
-        objects, nominations = self.history.objects(), self._result.nominations
+        objects, nominations = self._view.objects(), self._result.nominations
         jobs = {task.pod.uid: job.key for job in self._snapshot[0].jobs for task in job.pending}
         for obj in objects:
             if waiting := self._result.waiting.get(jobs.get(obj["metadata"].get("uid"))):
@@ -109,6 +119,24 @@ class Run:
 @pytest.mark.parametrize("seed", [*range(4), *map(exhaustive, range(4, 200))])
 def test_a_history_keeps_the_laws(seed):
     broken = Run(seed).play()
+
+    assert not broken, next(iter(broken.values()))
+
+
+@pytest.mark.parametrize("form", FORMS)
+@pytest.mark.parametrize("seed", [4, *map(exhaustive, range(5, 40))])
+def test_a_history_with_dra_has_the_binds_and_evictions_of_a_device_plugin(seed, form):
+    plugin, dra = Run(seed), Run(seed, form)
+
+    assert not plugin.play()
+    assert not dra.play()
+    assert dra.history.log == plugin.history.log
+
+
+@pytest.mark.parametrize("form", FORMS[:2])
+@pytest.mark.parametrize("seed", [1, *map(exhaustive, range(40, 80))])
+def test_a_history_keeps_the_laws_while_claims_outlast_their_pods(seed, form):
+    broken = Run(seed, form, lag_s=8).play()
 
     assert not broken, next(iter(broken.values()))
 

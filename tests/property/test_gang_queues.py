@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from bench.dra_forms import Form
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.model.gang_job import GangConfig
@@ -12,6 +13,7 @@ from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
+from tests.support.harness.dra_gangs import DRA_FORMS, twin_of
 from tests.support.reference.gang_run import STARVATION_S, STEP_S, Checker, World
 from tests.support.sampling import exhaustive
 
@@ -23,7 +25,8 @@ SEEDS = [
 
 
 class Run:
-    def __init__(self, seed, *, allows_holds=False):
+    def __init__(self, seed, form=Form.PLUGIN, *, allows_holds=False):
+        self._form, self.decisions = form, []
         self.world = World.generate(seed)
         self.checker = Checker(self.world, allows_holds=allows_holds)
         self.scheduler = GangScheduler(policy_for, (FairShare(),))
@@ -34,17 +37,19 @@ class Run:
         world = self.world
         world.step += 1
         world.reconcile()
-        dump = json.dumps({"apiVersion": "v1", "kind": "List", "items": world.objects()})
+        dump = json.dumps(
+            {"apiVersion": "v1", "kind": "List", "items": twin_of(world.objects(), self._form)}
+        )
         decoded = decode([InputSource("cluster.json", dump.encode())], with_preferences=True)
         state = build_cluster_state(decoded, with_preferences=True)
         gang_input = build_gang_input(decoded, state, config=self.config)
         self.result = result = self.scheduler.run_cycle(
             gang_input, state.tables, state.classifier, now_s=world.step * STEP_S
         )
-        self.checker.check(
-            {item.task.pod.name: item.node for item in result.assignments},
-            {item.task.pod.name: item.preemptor.partition("/")[2] for item in result.evictions},
-        )
+        binds = {item.task.pod.name: item.node for item in result.assignments}
+        evictions = {e.task.pod.name: e.preemptor.partition("/")[2] for e in result.evictions}
+        self.decisions.append((binds, evictions))
+        self.checker.check(binds, evictions)
         return bool(result.assignments or result.evictions)
 
     def settle(self):
@@ -79,6 +84,20 @@ def test_a_busy_cluster_settles_and_then_finishes_every_feasible_job(seed):
         world.work()
     assert not feasible, run.result.waiting
     assert not any(job.has_started for job in world.jobs)
+
+
+@pytest.mark.parametrize("form", DRA_FORMS)
+@pytest.mark.parametrize("seed", SEEDS[:30])
+def test_a_busy_cluster_with_dra_has_the_binds_and_evictions_of_a_device_plugin(seed, form):
+    run, twin = Run(seed, form), Run(seed)
+    for each in (run, twin):
+        for _ in range(25):
+            for _ in range(each.world.rng.choice([0, 1, 1, 3])):
+                each.world.submit()
+            each.step()
+            each.world.work()
+
+    assert run.decisions == twin.decisions
 
 
 @pytest.mark.parametrize("seed", SEEDS)

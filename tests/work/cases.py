@@ -162,7 +162,7 @@ _CASES = [
     *beside(AUTOSCALER_LATER, claims, backed, hami),
     plain("companion", servers.companion),
     GANG_SCHEDULER,
-    *beside(GANG_SCHEDULER, claims, topology),
+    *beside(GANG_SCHEDULER, claims, backed, topology),
     plain("extender", servers.extender, sizes=(24, 96)),
     plain("simulation-filter", servers.simulation_filter, sizes=(24, 96)),
     plain("simulation-session", servers.simulation_session, sizes=(24, 96)),

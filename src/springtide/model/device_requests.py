@@ -24,6 +24,10 @@ _AUXILIARY: Final = (
     r"|(?<![a-z])(fuse|tun|kvm|efa|eni|nic|hca|ib|roce)(?![a-z])"
 )
 """The resources and DRA drivers that are known to provide something other than an accelerator."""
+QUEUE_CLASS_PREFIX: Final = "deviceclass/"
+"""With the name of a DeviceClass, the resource by which a Volcano Queue limits its devices."""
+_SELECTED_DRIVER: Final = re.compile(r"""device\.driver\s*==\s*["']([^"']+)["']""")
+_SELECTED_PARTITION: Final = re.compile(r"""==\s*["']mig["']""")
 
 
 class Certainty(IntEnum):
@@ -80,6 +84,30 @@ def class_resource(device_class: DeviceClass) -> str:
     # A driver usually gives its own name to the DeviceClass of its whole cards.
     known = device_class.extended_resource or DRIVER_RESOURCES.get(device_class.name)
     return known or IMPLICIT_PREFIX + device_class.name
+
+
+@lru_cache(maxsize=1024)
+def accelerator_resource(device_class: DeviceClass) -> str:
+    """Return the resource under which queues count a class's devices; '' unless they are accelerators.
+
+    An administrator's own class of whole cards, such as `h100`, shares the resource of their driver.
+    """
+    resource = class_resource(device_class)
+    if accelerator_family(resource):
+        return resource
+    driver = next(filter(is_accelerator_driver, class_drivers(device_class)), "")
+    if not driver:
+        return ""
+    is_partition = any(map(_SELECTED_PARTITION.search, device_class.selectors))
+    if is_partition or device_class.extended_resource:
+        return resource
+    return DRIVER_RESOURCES.get(driver, resource)
+
+
+def class_drivers(device_class: DeviceClass) -> list[str]:
+    """Return the drivers that a class's selectors name, or else the name of the class."""
+    named = [name for text in device_class.selectors for name in _SELECTED_DRIVER.findall(text)]
+    return named or [device_class.name]
 
 
 def may_count_devices(resource: str) -> bool:

@@ -66,12 +66,28 @@ class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Task(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One pod of a job. It requests `count` of the job's resource; with none it has no rank."""
+    """One pod of a job. It uses `count` of the job's resource; with none it has no rank.
+
+    Its queue pays for the `amounts`: its requests, and its claims unless another pod pays for them.
+    """
 
     pod: Pod
     rank: int = NO_RANK
     role: str = ""
     count: int = 0
+    amounts: Mapping[str, int] = {}
+
+
+class GonePod(msgspec.Struct, frozen=True, gc=False):
+    """A pod that has ended, but whose `claims` are still allocated.
+
+    `node` is empty if the claims do not show it, and `ended_s` is 0 if they do not show the time.
+    """
+
+    uid: str
+    node: str
+    claims: tuple[str, ...]
+    ended_s: float = 0
 
 
 class FaultMode(StrEnum):
@@ -166,6 +182,7 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     the holds in `nominations`: the `nominatedNodeName` of pending pods by uid, which the ledger must
     not count. `scale_ups` has what an autoscaler did about pending pods, by uid: the time at which it
     first requested a node, or None if its last answer was a refusal.
+    If the scheduler `is_behind_volcano`, no eviction frees a claim for the preemptor.
     """
 
     config: GangConfig = GangConfig()
@@ -178,6 +195,8 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     node_pods: Mapping[str, Sequence[Pod]] = {}
     nominations: Mapping[str, str] = {}
     scale_ups: Mapping[str, float | None] = {}
+    gone_pods: tuple[GonePod, ...] = ()
+    is_behind_volcano: bool = False
 
 
 class MissReason(StrEnum):

@@ -14,6 +14,7 @@ import msgspec
 from springtide.model.device import Inventory
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node import Node
+from springtide.model.resource_claims import ClaimAllocation
 
 
 class _Added(msgspec.Struct, frozen=True):
@@ -42,6 +43,12 @@ class _ReleasedAll(msgspec.Struct, frozen=True):
     holdings: list[Holding]
 
 
+class _Kept(msgspec.Struct, frozen=True):
+    """The claims that were kept before."""
+
+    claims: Mapping[str, ClaimAllocation]
+
+
 class _Replaced(msgspec.Struct, frozen=True, kw_only=True):
     """The previous state of a replaced or vacated row; `node` is None if it was vacant."""
 
@@ -52,7 +59,9 @@ class _Replaced(msgspec.Struct, frozen=True, kw_only=True):
     closed: tuple[tuple[str, Mapping[str, str]], ...]
 
 
-_JournalEntry = _Added | _Held | _Released | _HeldAll | _HeldCopies | _ReleasedAll | _Replaced
+_JournalEntry = (
+    _Added | _Held | _Released | _HeldAll | _HeldCopies | _ReleasedAll | _Kept | _Replaced
+)
 
 
 class Overlay:
@@ -138,6 +147,10 @@ class Overlay:
                 named = tuple(claim for claim in holding.device_claims if claim.key)
                 self.hold(Holding(uid=uid, row=holding.row, device_claims=named))
 
+    def keep_claims(self, claims: Mapping[str, ClaimAllocation]) -> None:
+        self._record(_Kept(self.ledger.held_claims.kept))
+        self.ledger.keep_claims(claims)
+
     def hold_all(self, holdings: Sequence[Holding]) -> None:
         """Like `hold`, but in bulk."""
         self.ledger.hold_all(holdings)
@@ -195,6 +208,8 @@ class Overlay:
                 self.ledger.release_copies(holdings)
             case _ReleasedAll(holdings=holdings):
                 self.ledger.hold_all(holdings)
+            case _Kept(claims=claims):
+                self.ledger.keep_claims(claims)
             case _Replaced():
                 self._restore_row(entry)
             case _:

@@ -119,7 +119,10 @@ NO_CONTENT: Final = ClaimContent()
 
 
 class ResourceClaim(msgspec.Struct, frozen=True, kw_only=True):
-    """A ResourceClaim; `reserved_for` holds the UIDs of its consumers."""
+    """A ResourceClaim; `reserved_for` holds the UIDs of its pods, and `deleted` is a timestamp.
+
+    If it `has_other_consumers`, such as a PodGroup, it stays allocated without its pods.
+    """
 
     namespace: str
     name: str
@@ -127,8 +130,10 @@ class ResourceClaim(msgspec.Struct, frozen=True, kw_only=True):
     content: ClaimContent = NO_CONTENT
     allocation: ClaimAllocation | None = None
     reserved_for: tuple[str, ...] = ()
+    has_other_consumers: bool = False
     owner: Owner | None = None
     is_terminating: bool = False
+    deleted: str = ""
 
     @property
     def key(self) -> str:

@@ -44,6 +44,8 @@ class StoredClaims:
                     holders[claim.key].add(holding.uid)
         kept = {}
         for key, claim in self.held.items():
-            if key not in holders or not holders[key].issuperset(self.claims[key].reserved_for):
+            stored = self.claims[key]
+            is_held = key in holders and holders[key].issuperset(stored.reserved_for)
+            if stored.has_other_consumers or not is_held:
                 kept[key] = claim.allocation
         ledger.keep_claims(kept)

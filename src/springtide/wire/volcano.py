@@ -35,7 +35,12 @@ class _PodStatus(msgspec.Struct, frozen=True, rename="camel"):
     nominated_node_name: str = ""
 
 
+class _PodSpec(msgspec.Struct, frozen=True, rename="camel"):
+    resource_claims: list[msgspec.Raw] | None = None
+
+
 class _Pod(msgspec.Struct, frozen=True):
+    spec: _PodSpec = _PodSpec()
     status: _PodStatus = _PodStatus()
 
 
@@ -53,6 +58,10 @@ class VolcanoTask(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     resreq: _Resources | None = None
     pod: _Pod | None = None
     pod_annotations: dict[str, str] | None = None
+
+    @property
+    def has_claims(self) -> bool:
+        return self.pod is not None and bool(self.pod.spec.resource_claims)
 
     def may_request(self, matches: Callable[[str], object]) -> bool:
         """Return whether the pod requests a matching extended resource, or does not say."""

@@ -63,6 +63,7 @@ class MemoryCluster:
     """If it is the client of a `server`, a test fails when a key is written that is not listed."""
 
     server = ""
+    missing_permissions: frozenset[tuple[str, str]] = frozenset()
 
     def __init__(self, store: ObjectStore) -> None:
         self.store = store
@@ -183,6 +184,14 @@ class MemoryCluster:
         note_own_pod(self.server, body["metadata"])
         with _translate_errors(body["metadata"]["name"]):
             self.store.create(("", "pods"), namespace, dict(body))
+
+    async def create_claim(self, namespace: str, body: Mapping[str, Any]) -> None:
+        claim = {"apiVersion": "resource.k8s.io/v1", "kind": "ResourceClaim", **body}
+        with _translate_errors(body["metadata"]["name"]):
+            self.store.create(("resource.k8s.io", "resourceclaims"), namespace, claim)
+
+    async def is_allowed(self, verb: str, resource: Any) -> bool:
+        return (verb, resource.plural) not in self.missing_permissions
 
     async def delete(self, target: ObjectRef, *, grace_s: int | None = None) -> None:
         """Delete an object immediately, ignoring the grace period."""

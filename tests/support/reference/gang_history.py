@@ -266,7 +266,7 @@ class History:
             self._create(service)
 
 
-def _time(unix_s):
+def time_of(unix_s):
     return datetime.fromtimestamp(unix_s, UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
 
 
@@ -285,14 +285,14 @@ def _group(job):
     return {
         "apiVersion": "scheduling.volcano.sh/v1beta1",
         "kind": "PodGroup",
-        "metadata": {"name": job.name, "creationTimestamp": _time(job.created_s)},
+        "metadata": {"name": job.name, "creationTimestamp": time_of(job.created_s)},
         "spec": {"minMember": job.size},
     }
 
 
 def _pod(pod, gpus):
     workload = pod.workload
-    metadata = {"name": pod.name, "uid": pod.name, "creationTimestamp": _time(pod.created_s)}
+    metadata = {"name": pod.name, "uid": pod.name, "creationTimestamp": time_of(pod.created_s)}
     if workload.is_service:
         name = f"{workload.name}-r{pod.revision}"
         owner = {"kind": "ReplicaSet", "name": name, "uid": name}
@@ -305,7 +305,7 @@ def _pod(pod, gpus):
         }
     metadata["ownerReferences"] = [owner | {"controller": True}]
     if pod.deleted_s:
-        metadata["deletionTimestamp"] = _time(pod.deadline_s)
+        metadata["deletionTimestamp"] = time_of(pod.deadline_s)
         metadata["deletionGracePeriodSeconds"] = workload.grace_s
     resources = {"requests": {GPU: gpus}, "limits": {GPU: gpus}}
     spec = {
@@ -316,5 +316,5 @@ def _pod(pod, gpus):
         "terminationGracePeriodSeconds": workload.grace_s,
         "schedulingGates": [{"name": "example.com/data"}] if workload.is_gated else [],
     }
-    status = {"phase": "Running", "startTime": _time(pod.started_s)} if pod.node else {}
+    status = {"phase": "Running", "startTime": time_of(pod.started_s)} if pod.node else {}
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status}

@@ -17,7 +17,11 @@ from springtide.apps.doctor.replicas_checks import check_members, check_metrics_
 from springtide.apps.doctor.report import DoctorReport, Finding
 from springtide.apps.doctor.scale_up_checks import check_scale_ups, check_status
 from springtide.apps.doctor.scaling_checks import check_scaling
-from springtide.apps.doctor.scheduler_checks import check_schedulers, check_split_jobs
+from springtide.apps.doctor.scheduler_checks import (
+    check_schedulers,
+    check_split_jobs,
+    check_volcano_claims,
+)
 from springtide.apps.doctor.sidecar_checks import check_lingering, check_uncounted
 from springtide.apps.doctor.surge_checks import check_surges
 from springtide.base.clock import Clock
@@ -59,6 +63,7 @@ async def diagnose(
             probes.findings += check_double_purchases(cluster)
             probes.findings += check_schedulers(cluster)
             probes.findings += check_split_jobs(cluster, notes)
+            probes.findings += check_volcano_claims(cluster, deployments, notes)
             probes.findings += check_pending(cluster, now_s=now_s, clock=clock, notes=notes)
             probes.findings += check_surges(cluster, deployments, now_s)
         except (DocumentError, InvalidInputError) as invalid:

@@ -1,20 +1,60 @@
-"""Checks that the gang scheduler has its nodes' devices to itself, and that Jobs are gangs."""
+"""Checks that the gang scheduler has its nodes' devices to itself, and the limits behind Volcano."""
 
-from collections.abc import Iterator
+import re
+from collections.abc import Iterator, Sequence
+from typing import Final
 
 from springtide.apps.doctor.report import Finding
+from springtide.base.formatting import join_truncated
+from springtide.engine.scheduler.dra.extended_resources import classes_by_resource, extended_names
 from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.contested_nodes import find_contests
+from springtide.state.gang_policies.demand import Demands
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.gang_policies.split_jobs import indexed_jobs, split_jobs
+from springtide.state.pod_owners import workload_name
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.installation import Deployment
+
+_REPLACES_VOLCANO: Final = re.compile(rf"gang run.*--scheduler-name[= ]{VOLCANO_SCHEDULER}(?!\S)")
 
 
 def check_schedulers(decoded: DecodedInput) -> Iterator[Finding]:
     if any(pod.spec.scheduler_name == GANG_SCHEDULER for pod in decoded.pods):
         for item in find_contests(decoded.pods, build_cluster_state(decoded), GANG_SCHEDULER):
             yield Finding("schedulers", f"Node/{item.nodes[0]}", item.message, item.remedy)
+
+
+def check_volcano_claims(
+    decoded: DecodedInput, deployments: Sequence[Deployment], notes: list[str]
+) -> Iterator[Finding]:
+    """Report what Volcano cannot do for pods whose devices come from DRA."""
+    if any(_REPLACES_VOLCANO.search(deployment.arguments) for deployment in deployments):
+        return
+    live = (pod for pod in decoded.pods if not (pod.is_finished or pod.is_terminating))
+    pods = [pod for pod in live if pod.spec.scheduler_name == VOLCANO_SCHEDULER]
+    if claiming := sorted({workload_name(pod) for pod in pods if pod.spec.device_claims}):
+        notes.append(
+            "Volcano evicts nothing to free the devices of a resource claim, whatever the "
+            f"priority. That limits {join_truncated(claiming)}. `springtide gang run` can evict "
+            "for claims."
+        )
+    backing = classes_by_resource(decoded.device_objects.classes.values())
+    advertised = {
+        name for node in decoded.nodes for name, amount in node.allocatable if amount.nano
+    }
+    drivers = Demands(decoded.device_objects).published()
+    pending = {workload_name(pod): pod.spec for pod in pods if not pod.node_name}
+    for workload, spec in sorted(pending.items()):
+        names = extended_names(spec).intersection(backing) - advertised
+        if name := min(filter(drivers.get, names), default=""):
+            message = (
+                f"Only the DeviceClass {backing[name].name} supplies {name}. Volcano looks for "
+                "it on the nodes, and so never starts these pods."
+            )
+            remedy = "Let them name a ResourceClaimTemplate instead, or use springtide gang run."
+            yield Finding("configuration", workload, message, remedy)
 
 
 def check_split_jobs(decoded: DecodedInput, notes: list[str]) -> Iterator[Finding]:

@@ -1,6 +1,7 @@
 """The short-lived background pods of a simulation."""
 
-from collections.abc import Iterator, Sequence
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -9,24 +10,29 @@ from springtide.apps.gang.images import with_new_build
 from springtide.apps.gang.workloads import HOUR_S, PROFILE_ANNOTATION, START_S, unbound, uniform
 from springtide.base.clock import Rng
 from springtide.base.timestamps import format_timestamp
+from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.model.gang_job import Job
 from springtide.model.node import Node
 from springtide.model.pod import Pod
+from springtide.model.resource_claims import DraObjects
+from springtide.model.resources import Amounts, amounts
 from springtide.policies.gang.multilevel import LEVELS_ANNOTATION
 from springtide.policies.gang.registry import POLICIES, policy_name
+from springtide.state.gang_policies.demand import Demands
 from springtide.wire.ascend.keys import POLICY_ANNOTATION
+from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
 
 _BACKGROUND_HOURS: Final = (1, 2, 3)
 
 
 def background_demand(
-    jobs: Sequence[Job], nodes: Sequence[Node], hours: int, *, churn: float, rng: Rng
+    jobs: Sequence[Job], decoded: DecodedInput, hours: int, *, churn: float, rng: Rng
 ) -> list[list[Pod]]:
     """Return short-lived pods by hour: on average `churn` for each node that a job can use."""
     demand: list[list[Pod]] = [[] for _ in range(hours)]
     probability = churn * len(_BACKGROUND_HOURS) / sum(_BACKGROUND_HOURS)
-    for index, template in enumerate(_background_templates(jobs, nodes)):
+    for index, template in enumerate(_background_templates(jobs, decoded)):
         for hour in range(hours):
             if uniform(rng, 0, 1) >= probability:
                 continue
@@ -40,11 +46,23 @@ def background_demand(
     return demand
 
 
-def _background_templates(jobs: Sequence[Job], nodes: Sequence[Node]) -> Iterator[Pod]:
+def devices_by_node(nodes: Iterable[Node], objects: DraObjects) -> dict[str, Amounts]:
+    """Return what each node offers, from its device plugins or else from its DRA drivers."""
+    slices, offered = slices_by_node(objects.slices.values()), dict[str, Amounts]()
+    for node in nodes:
+        own = {item.name: item for item in slices.get(node.name, ())}
+        published = Demands(replace(objects, slices=own)).published()
+        advertised = amounts(node.allocatable)
+        offered[node.name] = {**advertised, **(published | Counter(advertised))}
+    return offered
+
+
+def _background_templates(jobs: Sequence[Job], decoded: DecodedInput) -> Iterator[Pod]:
     """Yield for each node a single pod like those of the lowest-priority job that selects it."""
     ordered = sorted(jobs, key=lambda job: (job.priority, PROFILE_ANNOTATION in job.annotations))
-    for node in nodes:
-        resources = dict(node.allocatable)
+    offered = devices_by_node(decoded.nodes, decoded.device_objects)
+    for node in decoded.nodes:
+        resources = offered[node.name]
         for job in ordered:
             pod = job.tasks[-1].pod
             if job.resource in resources and node.labels.items() >= set(pod.spec.node_selector):

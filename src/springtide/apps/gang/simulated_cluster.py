@@ -11,7 +11,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.gang.claims import SimulatedClaims
 from springtide.apps.gang.cycle_timer import CycleTimer
+from springtide.apps.gang.demand import devices_by_node
 from springtide.apps.gang.images import ImageCaches
 from springtide.apps.gang.report import RunTotals
 from springtide.apps.gang.tally import totals_of
@@ -25,7 +27,6 @@ from springtide.engine.gang_scheduler.lookahead import Lookahead
 from springtide.model.deletion_costs import cost_patch
 from springtide.model.gang_job import Assignment, CycleResult, GangConfig, GangInput, Job
 from springtide.model.pod import Pod
-from springtide.model.resources import amounts
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cache import ClusterCache
 from springtide.state.cluster_state import ClusterState
@@ -65,9 +66,11 @@ class SimulatedCluster:
         self._images = images
         self._on_restart = on_restart
         self._cache = ClusterCache(objects, PlacementPolicies(), with_preferences=True)
+        self._claims = SimulatedClaims(objects.device_objects)
         self._inputs = GangInputBuilder()
         self._lookahead = Lookahead()
         self._scheduler = GangScheduler(policy_for, (FairShare(), self._lookahead))
+        self._devices = devices_by_node(images.nodes.values(), objects.device_objects)
         self._timer = CycleTimer(config)
         self._now_s = START_S
         self._tenant_of: dict[str, Tenant] = {}
@@ -179,7 +182,8 @@ class SimulatedCluster:
         for tenant in self._tenants:
             self._tenant_of.update(dict.fromkeys(tenant.controller.pods, tenant))
         groups = filter(None, (tenant.workload.group for tenant in self._workloads))
-        cache.set_objects(replace(self._objects, pod_groups=(*self._objects.pod_groups, *groups)))
+        pod_groups, devices = (*self._objects.pod_groups, *groups), self._claims.of(pods.values())
+        cache.set_objects(replace(self._objects, pod_groups=pod_groups, device_objects=devices))
         for name, node in self._images.nodes.items():
             cache.set_node(name, node)
         for key in cache.pods | pods:
@@ -204,6 +208,7 @@ class SimulatedCluster:
             annotations[REAL_CHIPS_ANNOTATION] = ",".join(map(str, assignment.grant.chips))
         for allocation in assignment.allocations:
             annotations |= state.families[allocation.family].encode(allocation)
+        self._claims.allocate(assignment)
         self._tenant_of[pod.key].controller.pods[pod.key] = replace(
             pod,
             node_name=assignment.node,
@@ -236,10 +241,7 @@ class SimulatedCluster:
 
     def _free_devices(self, resource: str, gang_input: GangInput) -> dict[str, int]:
         """Return how much of a resource each node had left when the cycle began."""
-        free = {
-            name: amounts(node.allocatable).get(resource, 0)
-            for name, node in self._images.nodes.items()
-        }
+        free = {name: devices.get(resource, 0) for name, devices in self._devices.items()}
         for job in gang_input.jobs:
             for task in (*job.running, *job.terminating):
                 if job.resource == resource and task.pod.node_name in free:

@@ -59,7 +59,7 @@ from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.inputs import InvalidInputError, input_report
 from springtide.state.reporting.sections import InputReport, problem_reports
-from springtide.state.workload_demand import with_workload_demand
+from springtide.state.workload_demand import with_workload_demand, without_pods
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import schema
 
@@ -172,8 +172,13 @@ class _Scenario:
     ) -> SimulatedCluster:
         decoded, groups = self.decoded, [job.group for job in self.jobs]
         kept = tuple(group for group in decoded.pod_groups if group not in groups)
+        simulated = {task.pod.uid for job in self.jobs for task in job.tasks}
+        leaving = [pod for pod in decoded.pods if pod.uid in simulated or pod.is_terminating]
+        devices = without_pods(decoded, leaving).device_objects
         return SimulatedCluster(
-            replace(decoded, nodes=(), pods=(), manifests=(), pod_groups=kept),
+            replace(
+                decoded, nodes=(), pods=(), manifests=(), pod_groups=kept, device_objects=devices
+            ),
             replace(self._config, prefer_previous_node=prefers),
             list(self._tenants()),
             ImageCaches(decoded.nodes, self._disks, self._sizes, self._bytes_per_s),
@@ -202,7 +207,7 @@ class _Scenario:
             else:
                 yield TrainingTenant(controller, self._training(job, seed))
         background = background_demand(
-            jobs, decoded.nodes, self.hours, churn=options.churn, rng=SeededRng(options.seed)
+            jobs, decoded, self.hours, churn=options.churn, rng=SeededRng(options.seed)
         )
         yield BackgroundTenant(PodController(ControllerRules(), rng), background)
 

@@ -1,11 +1,11 @@
 """The API writes that bind volumes and allocate resource claims, and those that undo them.
 
-Each write follows a read and has its version as a precondition. Each can be repeated, so a new
-leader continues wherever the last one stopped.
+Each update follows a read and has its version as a precondition. Each can be repeated, so a new
+leader continues wherever the last one stopped. It deletes the implicit claims instead, and begins anew.
 """
 
 import uuid
-from collections.abc import Awaitable, Callable, Collection, Container
+from collections.abc import Awaitable, Callable, Collection, Container, Iterable
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
@@ -13,12 +13,13 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from springtide.apps.gang_scheduler.context import GangContext
+from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.base.errors import SpringtideError
 from springtide.edge.cluster import PODS, ConflictError, NotFoundError, ObjectRef, TypedResource
 from springtide.edge.cluster.kinds import DEVICE_CLASSES, RESOURCE_CLAIMS, VOLUME_CLAIMS, VOLUMES
+from springtide.engine.scheduler.dra.extended_resources import RequestUse
 from springtide.model.pod import Pod
-from springtide.model.resource_claims import ClaimAllocation, ResourceClaim
+from springtide.model.resource_claims import ClaimAllocation, ExactRequest, ResourceClaim
 from springtide.model.storage import VolumeClaim
 from springtide.wire.k8s import claim_patches as patches
 from springtide.wire.k8s.api_resources import ApiResource
@@ -157,6 +158,34 @@ class ClaimWriter:
             await self._update(RESOURCE_CLAIMS, key, release, self._cluster.patch_status)
             await self._update(RESOURCE_CLAIMS, key, unprotect, self._cluster.set_finalizers)
 
+    async def create_implicit_claim(
+        self, pod: Pod, requests: Iterable[ExactRequest]
+    ) -> ResourceClaim:
+        """Create the claim for a pod's extended resources."""
+        self._check_leader()
+        await self._cluster.create_claim(pod.namespace, patches.implicit_claim(pod, requests))
+        metadata = (await self.read(RESOURCE_CLAIMS, implicit_claim_key(pod)))["metadata"]
+        return ResourceClaim(namespace=pod.namespace, name=metadata["name"], uid=metadata["uid"])
+
+    async def announce_implicit_claim(self, pod: Pod, uses: Iterable[RequestUse]) -> None:
+        """Name the claim in the pod's status. Kubernetes lets nobody remove that again."""
+        self._check_leader()
+        await self._cluster.patch_status(ref_of(pod), patches.implicit_claim_status(pod, uses))
+
+    async def delete_implicit_claim(self, pod: Pod) -> None:
+        """Free the devices of a pod's implicit claim and delete it, if it exists."""
+        await self.release_claim(implicit_claim_key(pod), {pod.uid})
+        self._check_leader()
+        name = patches.implicit_claim_name(pod)
+        with suppress(NotFoundError):
+            await self._cluster.delete(
+                ObjectRef(resource=RESOURCE_CLAIMS, namespace=pod.namespace, name=name)
+            )
+
+    def _check_leader(self) -> None:
+        if not self._context.is_leader():
+            raise PreBindError("this replica is no longer the leader")
+
     def _allocation(
         self, claim: Json, allocation: ClaimAllocation, classes: dict[str, Json]
     ) -> Json:
@@ -183,14 +212,17 @@ class ClaimWriter:
             stored = await self.read(resource, key)
             if (patch := change(stored)) is None:
                 return stored
-            if not self._context.is_leader():
-                raise PreBindError("this replica is no longer the leader")
+            self._check_leader()
             version = stored["metadata"]["resourceVersion"]
             target = ObjectRef(resource=resource, namespace=namespace, name=name, version=version)
             with suppress(ConflictError):
                 await write(target, patch)
                 return stored
         raise PreBindError(f"{resource.kind} {key} keeps changing")
+
+
+def implicit_claim_key(pod: Pod) -> str:
+    return f"{pod.namespace}/{patches.implicit_claim_name(pod)}"
 
 
 def _has_devices(claim: Json, allocation: ClaimAllocation) -> bool:

@@ -87,6 +87,10 @@ class GangController(ABC):
     async def drain(self) -> None:
         """Wait for the writes that should finish before a shutdown."""
 
+    async def get_ready(self) -> bool:
+        """Return whether a cycle may plan on the cache as it is."""
+        return True
+
     def on_bound(self, pod: Pod, bind: PlannedBind) -> None:  # noqa: B027 - optional
         """Handle a planned pod that the cache shows as bound, possibly to another node."""
 
@@ -198,6 +202,9 @@ class GangController(ABC):
         # 3. Drop the binds that the cache shows as settled; the plan holds chips for all others.
         now_s = context.wall_clock.unix_s()
         self._confirm_binds(now_s)
+        if not await self.get_ready():
+            self._planned = (-1, 0.0)
+            return 0
         self._absent.forget_ended()
         for kind, seconds in self._start_times.finished(cache.pods, now_s):
             context.metrics.time_to_run.labels(kind).observe(seconds)

@@ -1,6 +1,5 @@
 """`--enqueue`: finds the new Volcano PodGroups of this scheduler, and whether to admit them."""
 
-from collections import Counter
 from collections.abc import Iterator
 from functools import partial
 
@@ -12,6 +11,7 @@ from springtide.model.gang import GangApi, PodGroup
 from springtide.model.gang_job import DEFAULT_QUEUE
 from springtide.model.pod import Owner
 from springtide.model.resources import amounts
+from springtide.state.gang_policies.demand import Demands
 
 
 class Enqueuer:
@@ -38,7 +38,7 @@ class Enqueuer:
                 controller.start("read_owner", uid, partial(self._look_up, group, group.owner))
         if ours := [group for uid, group in new.items() if self._is_ours.get(uid)]:
             tree = QueueTree(cache.objects.queues, {group.queue or DEFAULT_QUEUE for group in ours})
-            allocatable: Counter[str] = Counter()
+            allocatable = Demands(cache.objects.device_objects).published()
             for node in cache.nodes.values():
                 allocatable.update(amounts(node.allocatable))
             yield from ((group, enqueue_problem(group, tree, allocatable)) for group in ours)

@@ -40,6 +40,7 @@ from springtide.model.gang_job import (
 from springtide.model.npu import NpuNode
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_policies.backed_jobs import behind_volcano
 from springtide.state.gang_policies.contested_nodes import find_contests
 from springtide.state.gang_policies.gang_input import GangInputBuilder
 from springtide.wire.ascend.keys import IN_PLACE_ANNOTATION
@@ -110,9 +111,12 @@ class GangPlanner:
         cache, settings = self._context.informers.cache, self._context.settings
         self._unconfirmed = unconfirmed
         with cache.open(clock=self._context.clock, groups=()) as state:
+            decoded = self._input()
             gang_input = self._inputs.build(
-                self._input(), state, config=settings.config, scheduler_name=settings.scheduler_name
+                decoded, state, config=settings.config, scheduler_name=settings.scheduler_name
             )
+            if not self._context.informers.gang_scheduler:
+                gang_input = behind_volcano(gang_input, decoded)
             jobs = {
                 job.key: self._adjust(job, state) if job.pending else job for job in gang_input.jobs
             }

@@ -3,26 +3,35 @@
 Pods are ready only once the cache shows the results. Their hold on the ledger ends with the bind, and
 a cache that lagged would then offer their volumes and devices again.
 
-After a failure, the job is planned for a minute without the node that failed. If a gang no longer
-fits under a new leader, its devices are freed at once, and its selected nodes after `bind-timeout`.
+After a failure, the job is planned for a minute without the node that failed.
 """
 
 import asyncio
 from collections import defaultdict
-from collections.abc import Callable, Container, Iterable, Iterator, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Final
 
 import msgspec
 
-from springtide.apps.gang_scheduler.claim_writer import ClaimWriter, PreBindError
+from springtide.apps.gang_scheduler.claim_writer import (
+    ClaimWriter,
+    PreBindError,
+    implicit_claim_key,
+)
 from springtide.apps.gang_scheduler.context import GangContext
 from springtide.base.selectors import any_term_matches
 from springtide.edge.cluster.kinds import RESOURCE_CLAIMS, VOLUME_CLAIMS
+from springtide.engine.scheduler.dra.extended_resources import (
+    backed_classes,
+    classes_by_resource,
+    extended_requests,
+    request_uses,
+)
 from springtide.engine.scheduler.dra.pod_claims import ResolvedClaim, claim_keys, resolve_claims
-from springtide.engine.scheduler.framework.volume_claims import held_claims
 from springtide.model.gang_job import Assignment
 from springtide.model.pod import Pod
 from springtide.model.resource_claims import ClaimAllocation, DraObjects
+from springtide.model.resource_slices import DeviceClass
 from springtide.model.storage import VolumeClaim
 from springtide.wire.k8s.claim_patches import binding_state, selected_node
 
@@ -36,6 +45,13 @@ class _PlannedVolume(msgspec.Struct, frozen=True):
     claim: VolumeClaim
     nodes: list[str]
     volume: str
+
+
+class _ImplicitClaim(msgspec.Struct, frozen=True):
+    """The claim that a pod needs for the extended resources that these `classes` supply on its node."""
+
+    assignment: Assignment
+    classes: Mapping[str, DeviceClass]
 
 
 class PreBind:
@@ -57,11 +73,16 @@ class PreBind:
         self._is_current = is_current
         self._volumes: dict[str, _PlannedVolume] = {}
         self._devices: list[tuple[Assignment, list[tuple[ResolvedClaim, ClaimAllocation]]]] = []
+        self._implicit: list[_ImplicitClaim] = []
+        self._created: list[Pod] = []
         self._reserved: dict[str, list[Assignment]] = defaultdict(list)
         self._awaited = ("the pods' claims", "")
         self._cordoned = {a.node for a in assignments if self._cache.nodes[a.node].is_unschedulable}
         objects = self._cache.objects
+        backing = classes_by_resource(objects.device_objects.classes.values())
         for item in assignments:
+            if classes := backed_classes(item.task.pod.spec, self._cache.nodes[item.node], backing):
+                self._implicit.append(_ImplicitClaim(item, classes))
             for key in item.holding.claims:
                 if not (claim := objects.storage.claims[key]).is_bound:
                     planned = _PlannedVolume(claim, [], dict(item.holding.volumes).get(key, ""))
@@ -72,7 +93,7 @@ class PreBind:
     @property
     def is_needed(self) -> bool:
         """Return whether the pods need more than a Binding."""
-        return bool(self._volumes or self._devices)
+        return bool(self._volumes or self._devices or self._implicit)
 
     async def run(self) -> None:
         """Return once the pods can be bound, or raise `PreBindError` or `ClusterError`."""
@@ -80,6 +101,7 @@ class PreBind:
             async with asyncio.timeout(self._timeout_s or None):
                 # 1. Devices come first, because they can be given back and a bound volume cannot.
                 allocations = await self._reserve_devices()
+                allocations |= await self._create_implicit_claims()
                 # 2. Start all volumes before waiting for any, so that they are made in parallel.
                 for planned in self._volumes.values():
                     if planned.volume:
@@ -100,11 +122,19 @@ class PreBind:
             now = self._cache.nodes[item.node]
             if not now.is_ready or (now.is_unschedulable and item.node not in self._cordoned):
                 raise PreBindError(f"node {item.node} was cordoned or is not ready")
+        # 4. The pods' status comes last, because it cannot be undone.
+        for implicit in self._implicit:
+            pod = implicit.assignment.task.pod
+            await self._writer.announce_implicit_claim(
+                pod, request_uses(pod.spec, implicit.classes)
+            )
 
     async def roll_back(self) -> None:
         """Undo what can be undone. Raises as `run` does, and can be repeated."""
         for key, users in self._reserved.items():
             await self._writer.release_claim(key, {item.task.pod.uid for item in users})
+        for pod in self._created:
+            await self._writer.delete_implicit_claim(pod)
         for planned in self._volumes.values():
             if planned.volume:
                 await self._writer.release_volume(planned.volume, planned.claim)
@@ -127,13 +157,27 @@ class PreBind:
             await self._writer.reserve_claim(claim, allocation, pods, may_allocate=is_new)
         return {key: allocation for key, (_, allocation) in planned.items()}
 
+    async def _create_implicit_claims(self) -> dict[str, ClaimAllocation]:
+        allocations = {}
+        for implicit in self._implicit:
+            item, pod = implicit.assignment, implicit.assignment.task.pod
+            self._created.append(pod)  # First, because a write that fails may have taken effect.
+            requests = extended_requests(pod.spec, implicit.classes)
+            claim = await self._writer.create_implicit_claim(pod, requests)
+            allocations[claim.key] = item.holding.device_claims[-1].allocation
+            self._reserved[claim.key].append(item)
+            await self._writer.reserve_claim(
+                claim, allocations[claim.key], [pod], may_allocate=True
+            )
+        return allocations
+
     async def _claim_keys(self, pod: Pod, planned: Sequence[ResolvedClaim]) -> list[str]:
         """Wait until a pod's claims exist: a cycle plans with templates in their place."""
         self._awaited = f"the resource claims of pod {pod.name} to be created", ""
         while True:
             pod = self._cache.pods.get(pod.key, pod)
             resolved = resolve_claims(pod, self._cache.objects.device_objects)
-            keys = list(claim_keys(pod))
+            keys = [key for key in claim_keys(pod) if key != implicit_claim_key(pod)]
             if not resolved.error and len(keys) == len(resolved.claims):
                 break
             await self._pause()
@@ -192,65 +236,6 @@ class PreBind:
             a.node not in self._cache.nodes for a in self._assignments
         ):
             raise PreBindError("a pod or its node is gone")
-
-
-class AbandonedClaims:
-    """Finds and undoes what an earlier leader prepared for pods that no longer fit.
-
-    `releasing` has the uids of the pods whose claims are being released.
-    """
-
-    def __init__(self, context: GangContext, binding: Container[str]) -> None:
-        self.releasing: set[str] = set()
-        self._context = context
-        self._binding = binding
-        self._writer = ClaimWriter(context)
-        self._selected_s: dict[str, float] = {}
-
-    def find(self, waiting: Iterable[Pod]) -> list[Pod]:
-        """Return the pods that hold devices, or whose provisioning has outlasted the timeout."""
-        objects, now_s = self._context.informers.cache.objects, self._context.clock.monotonic_s()
-        before, self._selected_s = self._selected_s, {}
-        pods = []
-        for pod in waiting:
-            if not (pod.spec.volumes or pod.spec.device_claims) or pod.uid in self._binding:
-                continue
-            for claim in self._provisioning(pod):
-                self._selected_s[claim.uid] = before.get(claim.uid, now_s)
-            claims = filter(None, map(objects.device_objects.claims.get, claim_keys(pod)))
-            if self._overdue(pod) or any(pod.uid in claim.reserved_for for claim in claims):
-                pods.append(pod)
-        return pods
-
-    async def release(self, pod: Pod) -> None:
-        """Release a pod's claims, unless it has been planned or bound since."""
-        if pod.uid in self._binding:
-            return
-        self.releasing.add(pod.uid)
-        try:
-            if await self._writer.is_unbound(pod):
-                for key in claim_keys(pod):
-                    await self._writer.release_claim(key, {pod.uid})
-                for claim in self._overdue(pod):
-                    await self._writer.select_node(claim, None)
-        except PreBindError as error:
-            self._context.report_error("release", error)
-        finally:
-            self.releasing.remove(pod.uid)
-
-    def _provisioning(self, pod: Pod) -> list[VolumeClaim]:
-        stored = self._context.informers.cache.objects.storage.claims
-        claims = filter(None, map(stored.get, held_claims(pod)))
-        return [claim for claim in claims if claim.selected_node and not claim.volume]
-
-    def _overdue(self, pod: Pod) -> list[VolumeClaim]:
-        now_s = self._context.clock.monotonic_s()
-        timeout_s = self._context.settings.config.bind_timeout_s
-        return [
-            claim
-            for claim in self._provisioning(pod)
-            if 0 < timeout_s <= now_s - self._selected_s.get(claim.uid, now_s)
-        ]
 
 
 def _allocations(

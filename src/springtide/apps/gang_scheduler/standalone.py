@@ -11,13 +11,15 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.gang_scheduler import conditions
+from springtide.apps.gang_scheduler.abandoned_claims import AbandonedClaims
+from springtide.apps.gang_scheduler.backed_pods import BackedPods
 from springtide.apps.gang_scheduler.claim_writer import PreBindError
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.apps.gang_scheduler.controller import PERIOD_S, RETRY_S, GangController
 from springtide.apps.gang_scheduler.enqueuer import Enqueuer
 from springtide.apps.gang_scheduler.planner import PlannedBind
 from springtide.apps.gang_scheduler.pod_reports import PodReports
-from springtide.apps.gang_scheduler.prebind import CACHE_POLL_S, AbandonedClaims, PreBind
+from springtide.apps.gang_scheduler.prebind import CACHE_POLL_S, PreBind
 from springtide.edge.cluster import (
     AlreadyExistsError,
     ClusterError,
@@ -27,12 +29,10 @@ from springtide.edge.cluster import (
 )
 from springtide.edge.cluster.kinds import VOLCANO_QUEUES
 from springtide.engine.gang_scheduler.allocate import missing_pods
-from springtide.engine.scheduler.dra.extended_resources import classes_by_resource, extended_names
 from springtide.model.gang import PodGroup
 from springtide.model.gang_job import DEFAULT_QUEUE, Job
 from springtide.model.pod import Pod
 from springtide.model.queue import ROOT_QUEUE
-from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
 from springtide.wire.ascend.keys import ORDER_ANNOTATION
 
@@ -53,7 +53,9 @@ class StandaloneController(GangController):
         self._sent = asyncio.Event()
         self._sent.set()
         self._is_draining = False
-        self._abandoned = AbandonedClaims(context, self.unconfirmed)
+        self._writing: set[str] = set()  # The uids of the pods whose claims are being written.
+        self._abandoned = AbandonedClaims(context, self.unconfirmed, self._writing)
+        self._backed = BackedPods(context)
         self._preparing: dict[str, asyncio.Future[bool]] = {}
         self._avoided: dict[tuple[str, str], tuple[str, float]] = {}
         self._denied: set[str] = set()
@@ -72,16 +74,15 @@ class StandaloneController(GangController):
             for (key, node), (reason, _) in list(self._avoided.items())
             if key == job.key
         ]
-        cache = self.context.informers.cache
-        if classes := cache.objects.device_objects.classes:
-            requested = {name for task in job.pending for name in extended_names(task.pod.spec)}
-            for name in sorted(requested & classes_by_resource(classes.values()).keys()):
-                nodes = (
-                    n.name for n in cache.nodes.values() if not amounts(n.allocatable).get(name)
-                )
-                reason = f"no device plugin offers {name}; use a resource claim for DRA devices"
-                excluded.append((frozenset(nodes), reason))
+        excluded += self._backed.exclusions(job)
         return replace(job, excluded=(*job.excluded, *excluded)) if excluded else job
+
+    async def get_ready(self) -> bool:
+        """Delete the implicit claims that were left behind, and check that others can be created."""
+        for pod in self._abandoned.find_implicit():
+            self.start("release", pod.uid, partial(self._release, pod))
+        await self._backed.check_permissions()
+        return not self._abandoned.delays_cycle
 
     async def act(self) -> None:
         """Start the cycle's writes, and give the binds a period to finish."""
@@ -128,7 +129,7 @@ class StandaloneController(GangController):
         # Further pods of a gang wait for those that make up its minimum.
         earlier = self._preparing.get(job.key)
         if earlier is None and not any(
-            bind.assignment.holding.claims or bind.assignment.task.pod.spec.device_claims
+            bind.assignment.holding.claims or bind.assignment.holding.device_claims
             for bind in binds
         ):
             return binds
@@ -160,9 +161,14 @@ class StandaloneController(GangController):
     ) -> None:
         """Bind all the pods once their claims are ready, or else none."""
         uids = [bind.assignment.task.pod.uid for bind in binds]
-        while not self._abandoned.releasing.isdisjoint(uids):  # noqa: ASYNC110 - rare and brief
+        # What an earlier plan still undoes must not undo this one.
+        while not self._writing.isdisjoint(uids):  # noqa: ASYNC110 - rare and brief
             await asyncio.sleep(CACHE_POLL_S)
-        is_ready = (earlier is None or await earlier) and await self._run_pre_bind(job, claims)
+        self._writing.update(uids)
+        is_ready = (earlier is None or await earlier) and await self._run_pre_bind(
+            job, binds, claims
+        )
+        self._writing.difference_update(uids)
         if self._is_draining:
             return  # The next leader goes on from the claims.
         if is_ready:
@@ -175,7 +181,7 @@ class StandaloneController(GangController):
         if self._preparing.get(job.key) is done:
             del self._preparing[job.key]
 
-    async def _run_pre_bind(self, job: Job, claims: PreBind) -> bool:
+    async def _run_pre_bind(self, job: Job, binds: Iterable[PlannedBind], claims: PreBind) -> bool:
         try:
             await claims.run()
         except (PreBindError, ClusterError) as error:
@@ -183,6 +189,9 @@ class StandaloneController(GangController):
             self.record(job, "FailedBinding", str(error))
             if isinstance(error, PreBindError) and error.node:
                 self._avoid(job, error.node, str(error))
+            elif isinstance(error, ForbiddenError | InvalidObjectError):
+                for bind in binds:
+                    self._on_denied(job, bind, str(error))
         else:
             return True
         # The pods keep their places until this is done: a failed write may have taken effect.
@@ -203,12 +212,12 @@ class StandaloneController(GangController):
     def _is_denied(self, job: Job) -> bool:
         return any(task.pod.uid in self._denied for task in job.pending)
 
-    def _on_denied(self, job: Job, bind: PlannedBind) -> None:
+    def _on_denied(self, job: Job, bind: PlannedBind, reason: str) -> None:
         """Leave the node to other jobs after the second denial, unless a gang waits for the pod."""
         uid = bind.assignment.task.pod.uid
         is_awaited = job.running and missing_pods(job, ())
         if uid in self._denied and not is_awaited:
-            self._avoid(job, bind.assignment.node, "its bind was denied")
+            self._avoid(job, bind.assignment.node, reason)
         self._denied.add(uid)
 
     def _release_abandoned(self) -> None:
@@ -239,7 +248,7 @@ class StandaloneController(GangController):
             await asyncio.sleep(RETRY_S)
             if not may_be_bound and self.unconfirmed.get(uid) is bind:
                 del self.unconfirmed[uid]
-                self._on_denied(job, bind)
+                self._on_denied(job, bind, "its bind was denied")
         self._mark_sent(uid)
 
     def _mark_sent(self, uid: str) -> None:

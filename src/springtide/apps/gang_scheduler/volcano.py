@@ -29,7 +29,7 @@ from springtide.model.gang_job import EvictionReason, Job, Task, WaitReason
 from springtide.model.npu import CHIP_RESOURCES
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE
+from springtide.state.gang_policies.demand import NPU_RESOURCE, accelerator_request
 from springtide.wire.ascend.keys import IN_PLACE_ANNOTATION, ORDER_ANNOTATION, REAL_CHIPS_ANNOTATION
 from springtide.wire.volcano import (
     PERMIT,
@@ -91,7 +91,8 @@ class VolcanoController(GangController):
         """Leave out jobs that Volcano does not ask about, and nodes that it has rejected."""
         nodes = state.device_models.nodes
         has_stock = job.resource in nodes.plain_resources and job.resource not in CHIP_RESOURCES
-        if job.resource in nodes.hami_resources and not has_stock:
+        is_requested = any(accelerator_request(task.pod.spec)[1] for task in job.tasks)
+        if is_requested and job.resource in nodes.hami_resources and not has_stock:
             # Volcano has a plugin for some of HAMi's devices, so the job is left to it.
             job = replace(job, is_npu=False, error=job.error or NEEDS_HAMI.text)
         offer = self._offers.get(job.key)
@@ -234,7 +235,7 @@ class VolcanoController(GangController):
 
     async def _find_planned(self, placed: VolcanoTask) -> tuple[Job, Task] | None:
         """Return a pending pod whose node is chosen here. Other pods cost Volcano no wait."""
-        if not placed.may_request(
+        if not placed.has_claims and not placed.may_request(
             lambda name: NPU_RESOURCE.fullmatch(name) or accelerator_family(name)
         ):
             return None

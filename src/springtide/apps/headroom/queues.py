@@ -13,7 +13,7 @@ from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import accelerator_family
 from springtide.model.admission import PodSetUpdate, QueueName, QueueQuota
 from springtide.model.rejection import Rejection
-from springtide.state.gang_policies.gang_jobs import accelerator_request
+from springtide.state.gang_policies.demand import accelerator_request
 from springtide.state.queues.admission import AdmittedState, describe_hold, updated_pod
 from springtide.state.queues.quotas import QueueQuotas
 from springtide.state.reporting.sections import GangPlaces

@@ -17,8 +17,8 @@ from springtide.model.gang_job import NO_RANK, GangInput, Job, Task, split_evict
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState, build_cluster_state
 from springtide.state.gang_evictions import published_entries
+from springtide.state.gang_policies.demand import NPU_RESOURCE, accelerator_request
 from springtide.state.gang_policies.gang_input import GangInputBuilder, build_gang_input
-from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
 from springtide.state.preemption import OWN_PREEMPTION
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
@@ -106,6 +106,8 @@ class GangTracker:
             # An earlier run would tell the plan that an evicted job has returned.
             owners = {entry.owner for entry in evicted.values()}
             history = self._history([run for key, run in runs.items() if key[0] not in owners])
+            # Only the claims and templates show that those pods had ranks.
+            history = replace(history, device_objects=decoded.device_objects)
             plan = plan_gangs(decoded, previous=history, policies=self._policies, now_s=now_s)
         for key in evicted:
             jobs.setdefault(key, Job(key=key))

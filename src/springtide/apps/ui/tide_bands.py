@@ -13,7 +13,7 @@ from springtide.model.capacity_request import consumed_request
 from springtide.model.pod import Pod
 from springtide.state.capacity.bookings import booked_requests, with_virtual_pods
 from springtide.state.gang_evictions import held_homes
-from springtide.state.gang_policies.gang_jobs import accelerator_request
+from springtide.state.gang_policies.demand import Demands
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.table import TABLE
 
@@ -87,4 +87,5 @@ def _booked(decoded: DecodedInput, nodes: Mapping[str, NodeBands]) -> int:
         return 0
     consumers = tuple(pod for node in nodes.values() for pod in node.consumers)
     virtual = with_virtual_pods(replace(decoded, pods=consumers, manifests=()), requests)
-    return sum(accelerator_request(pod.spec)[1] for pod in virtual.manifests)
+    demands = Demands(decoded.device_objects)
+    return sum(demands.of(pod).count for pod in virtual.manifests)

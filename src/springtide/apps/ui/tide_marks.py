@@ -12,7 +12,7 @@ from springtide.apps.ui.tide_bands import NodeBands
 from springtide.base.timestamps import parse_timestamp
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_evictions import published_entries
-from springtide.state.gang_policies.gang_jobs import accelerator_request
+from springtide.state.gang_policies.demand import template_count
 from springtide.state.pod_owners import workload_name
 from springtide.wire.documents import DecodedInput
 
@@ -158,7 +158,8 @@ def _evictions(decoded: DecodedInput, nodes: Mapping[str, NodeBands]) -> Iterato
         for workload in decoded.kueue.workloads:
             if not workload.is_evicted:
                 continue
-            if any(accelerator_request(pod_set.spec)[1] for pod_set in workload.pod_sets):
+            specs, dra = (item.spec for item in workload.pod_sets), decoded.device_objects
+            if any(template_count(spec, workload.namespace, dra) for spec in specs):
                 yield _Eviction(workload.full_label, parse_timestamp(workload.evicted_at))
     for node in nodes.values():
         for pod in node.preempted:

@@ -493,7 +493,7 @@ def _with_forecast(
     from springtide.apps.why.causes.gang_forecast import with_forecast  # noqa: PLC0415 - slow to load
 
     unblocked = (pod for pod in pods if not evaluation.blocker(pod))
-    return dict(with_forecast(unblocked, entries, forecast))
+    return dict(with_forecast(unblocked, entries, forecast, evaluation.decoded.device_objects))
 
 
 def _waiting_for_room(

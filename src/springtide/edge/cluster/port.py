@@ -17,6 +17,7 @@ from springtide.model.event import KubeEvent
 from springtide.model.lease import Lease
 from springtide.model.node import Node
 from springtide.model.scale import WorkloadScale
+from springtide.wire.k8s.api_resources import ApiResource
 
 T = TypeVar("T")
 
@@ -129,6 +130,14 @@ class SchedulerCluster(Cluster, Protocol):
 
     async def create_pod(self, namespace: str, body: Mapping[str, Any]) -> None:
         """Create a pod. Raises `AlreadyExistsError`."""
+        ...
+
+    async def create_claim(self, namespace: str, body: Mapping[str, Any]) -> None:
+        """Create a ResourceClaim. Raises `AlreadyExistsError`."""
+        ...
+
+    async def is_allowed(self, verb: str, resource: ApiResource) -> bool:
+        """Return whether this client has a permission in all namespaces."""
         ...
 
     async def patch_inline_status(self, target: ObjectRef, status: Mapping[str, Any]) -> None:

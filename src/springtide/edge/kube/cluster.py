@@ -15,6 +15,7 @@ from springtide.edge.cluster.kinds import (
     LEASES,
     NODES,
     PODS,
+    RESOURCE_CLAIMS,
     Decode,
     ObjectRef,
     TypedResource,
@@ -92,6 +93,16 @@ class _WriteResponse(msgspec.Struct, frozen=True):
     metadata: ObjectHeader = ObjectHeader()
 
 
+class _AccessStatus(msgspec.Struct, frozen=True):
+    allowed: bool
+
+
+class _AccessReview(msgspec.Struct, frozen=True):
+    status: _AccessStatus
+
+
+_ACCESS_REVIEWS: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+_ACCESS_REVIEW: Final = msgspec.json.Decoder(_AccessReview)
 _WRITTEN: Final = msgspec.json.Decoder(_WriteResponse)
 
 
@@ -228,6 +239,15 @@ class KubeCluster:
 
     async def create_pod(self, namespace: str, body: Body) -> None:
         await self.create(PODS, body, namespace=namespace)
+
+    async def create_claim(self, namespace: str, body: Body) -> None:
+        await self.create(RESOURCE_CLAIMS, body, namespace=namespace)
+
+    async def is_allowed(self, verb: str, resource: ApiResource) -> bool:
+        attributes = {"verb": verb, "group": resource.group, "resource": resource.plural}
+        body, what = {"spec": {"resourceAttributes": attributes}}, "an access review"
+        response = await self._send("POST", _ACCESS_REVIEWS, body, what=what)
+        return _decode(_ACCESS_REVIEW.decode, response, what).status.allowed
 
     async def delete(self, target: ObjectRef, *, grace_s: int | None = None) -> None:
         grace = {} if grace_s is None else {"gracePeriodSeconds": grace_s}

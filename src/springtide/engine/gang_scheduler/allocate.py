@@ -266,14 +266,16 @@ def _wait_for_previous_node(
     if job.key in session.history.evicted.holding and _is_worth_waiting(session, placed):
         return held_for_return(session.history.evicted.homes[job.key], busy)
     wait_s = session.config.return_wait_s or 0
-    for other in session.jobs.values() if busy and wait_s else ():
-        for task in other.terminating:
-            if task.pod.node_name in busy and session.row_of(task) is not None:
-                since_s = session.history.return_waits.setdefault(job.key, session.now_s)
-                if session.now_s - since_s >= wait_s:
-                    return None
-                message = f"pod {task.pod.key} is terminating on previous node {task.pod.node_name}"
-                return Waiting(WaitReason.RETURN_WAIT, message)
+    if not (busy and wait_s):
+        return None
+    for item in session.departures:
+        if item.node in busy and item.uid in session.ledger.holdings:
+            since_s = session.history.return_waits.setdefault(job.key, session.now_s)
+            if session.now_s - since_s >= wait_s:
+                return None
+            return Waiting(
+                WaitReason.RETURN_WAIT, f"{item.description} on previous node {item.node}"
+            )
     return None
 
 

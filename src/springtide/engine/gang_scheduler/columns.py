@@ -10,6 +10,7 @@ from typing import Final
 import numpy as np
 
 from springtide.engine.gang_scheduler.policy import ChipFit, ChipRule
+from springtide.engine.placement.account import ResourceAccount
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.result import Placement
 from springtide.engine.placement.table import FITS
@@ -72,6 +73,7 @@ class FilterColumn:
         self._resources = resources = tables.ledger.resources
         self._amounts = [(resources.index(name), size) for name, size in pod_class.amounts if size]
         self._packed = resources.index(packed) if packed and not pod_class.device_requests else None
+        self._account = None if self._packed is None else ResourceAccount(tables, packed)
         self._scoring = build_scoring_info(pod)
         self._runner = ScoreRunner(_SCORING)
         self._scores_by_pods = bool(
@@ -135,13 +137,13 @@ class FilterColumn:
         return scores
 
     def _score_all(self) -> Float64:
-        count, resources = len(self._closed), self._resources
+        count = len(self._closed)
         table = self._tables.table(self.pod_class)
         scores = self._plugins.copy()
         if self.pod_class.device_requests:
             scores += table.score[:count].clip(-SCORE_LIMIT, SCORE_LIMIT)
-        elif (packed := self._packed) is not None:
-            scores += resources.used[packed, :count] - resources.allocatable[packed, :count]
+        elif self._account is not None:
+            scores -= self._account.amounts()[1][:count]
         scores[(table.code[:count] != FITS) | self._closed] = NO_FIT
         return scores
 

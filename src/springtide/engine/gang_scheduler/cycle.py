@@ -56,4 +56,5 @@ class GangScheduler:
             now_s=now_s,
         )
         with session.trial():
+            session.hold_gone_pods()
             yield session

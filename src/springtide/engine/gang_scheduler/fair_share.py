@@ -417,6 +417,9 @@ class _Cycle:
         victims = sorted({key for node in nodes for key in self._victims_on.get(node, ())})
         pods = EVICTED_PODS_OF + join_truncated(victims) if victims else "other pods"
         message = f"waiting for {pods} to leave {join_truncated(nodes)}"
+        gone = (pod for pod in self._session.input.gone_pods if pod.node in nodes)
+        if claims := sorted(claim for pod in gone for claim in pod.claims):
+            message += f"; Kubernetes has yet to deallocate the claims {join_truncated(claims)}"
         is_held = (
             key in self._session.history.evicted.holding and key not in self._reservations.plans
         )

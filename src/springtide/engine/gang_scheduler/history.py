@@ -8,7 +8,7 @@ from springtide.engine.gang_scheduler.affinity_cache import AffinityCache
 from springtide.engine.gang_scheduler.evicted import ABSENT_S_MAX, EvictedWorkloads
 from springtide.engine.gang_scheduler.lost_ranks import LostRanks
 from springtide.engine.gang_scheduler.policy import NO_PREFERENCE, Preference
-from springtide.model.gang_job import GangConfig, GangInput, Job
+from springtide.model.gang_job import GangConfig, GangInput, GonePod, Job
 
 
 class FaultRecord(msgspec.Struct, kw_only=True):
@@ -36,6 +36,7 @@ class History:
     """The records of workloads and, by job key, fault records and the start of waits for a node.
 
     `seen_nodes` tells a deleted node from one that was never delivered or decoded.
+    `ended_s` has the time at which each of the input's `gone_pods` ended.
     `stored_retries` are those that remained under the previous leader, by pod group and its owner.
     """
 
@@ -47,6 +48,8 @@ class History:
         self.evicted = EvictedWorkloads(self.cache)
         self.lost_ranks = LostRanks(self.cache)
         self.seen_nodes: set[str] = set()
+        self.ended_s: dict[str, float] = {}
+        self._is_first = True
 
     def observe(self, gang_input: GangInput, now_s: float, nodes: Iterable[str] = ()) -> None:
         """Update the cache from a cycle's input, and forget what no longer applies."""
@@ -63,8 +66,17 @@ class History:
         for key in list(self.return_waits):
             if key not in jobs or not jobs[key].pending:
                 del self.return_waits[key]
+        self._note_gone_pods(gang_input.gone_pods, now_s)
         self.evicted.observe(gang_input, now_s)
         self.lost_ranks.observe(gang_input.jobs, now_s)
+
+    def _note_gone_pods(self, pods: Iterable[GonePod], now_s: float) -> None:
+        """A claim can be deleted long before its pod ends, so only a first cycle goes by that time."""
+        before, self.ended_s = self.ended_s, {}
+        for pod in pods:
+            stated_s = min(pod.ended_s or now_s, now_s) if self._is_first else now_s
+            self.ended_s[pod.uid] = before.get(pod.uid, stated_s)
+        self._is_first = False
 
     def preference(self, job: Job, rows: Mapping[str, int], config: GangConfig) -> Preference:
         """Return a job's previous nodes. A recovering job has them even without the cache."""

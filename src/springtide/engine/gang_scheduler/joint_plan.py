@@ -207,12 +207,15 @@ class _Pass:
 
     def _has_no_device(self, job: Job) -> bool:
         """Return whether all devices are taken, as between the steps of a large peak."""
-        if keeps_room(self._session, job) or not all(t.count for t in job.pending):
+        session = self._session
+        if keeps_room(session, job) or not all(t.count for t in job.pending):
             return False
-        resources = self._session.ledger.resources
-        index = resources.index(share_resource(job))
-        total = resources.allocatable[index]
-        return bool(total.any() and (resources.used[index] >= total).all())
+        total, free = session.account(share_resource(job)).amounts()
+        if not total.any() or (free > 0).any():
+            return False
+        # A claim may get a device that is shared, or has a taint.
+        claiming = (task for task in job.pending if task.pod.spec.device_claims)
+        return not any(len(session.candidates(job, task)) for task in claiming)
 
     def _apply(self, job: Job, plan: PreemptionPlan) -> Step:
         claimed = plan.claimed

@@ -150,9 +150,8 @@ def _expected_placements(session: Session, gangs: Sequence[Job]) -> list[Sequenc
             if task.count and (row := session.row_of(task)) is not None:
                 leaving[row].append(task.pod.uid)
     with session.trial():
-        for job in session.jobs.values():
-            for task in job.terminating:
-                session.release(task.pod.uid)
+        for item in session.departures:
+            session.release(item.uid)
         return [plan for gang in gangs if (plan := _place(session, gang, leaving))]
 
 

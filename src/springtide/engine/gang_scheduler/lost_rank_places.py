@@ -78,9 +78,9 @@ def _with_stand_ins(session: Session, job: Job) -> Job:
 
 
 def stand_in(task: Task) -> Task:
-    """Return a pending copy without the claims that come and go with a pod."""
+    """Return a pending copy without the claims that come and go with a pod. Its templates remain."""
     spec = task.pod.spec
     volumes = tuple([item for item in spec.volumes if not isinstance(item, EphemeralVolume)])
-    spec = replace(spec, volumes=volumes, device_claims=())
-    pod = replace(task.pod, uid=f"{task.pod.uid}/stand-in/{task.rank}", node_name="", spec=spec)
+    uid, spec = f"{task.pod.uid}/stand-in/{task.rank}", replace(spec, volumes=volumes)
+    pod = replace(task.pod, uid=uid, node_name="", spec=spec, made_claims=())
     return replace(task, pod=pod)

@@ -32,7 +32,6 @@ from springtide.engine.gang_scheduler.queues import (
     unbound,
 )
 from springtide.engine.gang_scheduler.session import Session
-from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.gang_job import Assignment, Job, Task, Waiting, WaitReason
 from springtide.model.ledger import Holding
 from springtide.model.resources import Amounts, format_amount
@@ -123,12 +122,14 @@ def release_kept(session: Session, shares: QueueShares, job: Job) -> None:
 def _keep_lost_ranks(session: Session, shares: QueueShares, job: Job) -> None:
     session.wake_at(session.history.lost_ranks.losses[job.key].until_s)
     for index, item in enumerate(places_of_lost_ranks(session, shares, job)):
-        amounts = pod_requests(item.task.pod.spec)
         holding = Holding(
-            uid=_uid(job, index), row=item.holding.row, amounts=tuple(amounts.items())
+            uid=_uid(job, index),
+            row=item.holding.row,
+            amounts=tuple(item.task.amounts.items()),
+            device_claims=item.holding.device_claims,
         )
         session.occupy(holding, item.grant)
-        _charge(session, shares, job, amounts, 1)
+        _charge(session, shares, job, item.task.amounts, 1)
 
 
 def _place(session: Session, shares: QueueShares, job: Job, *, explain: bool) -> Started:
@@ -181,7 +182,7 @@ class _Placeholders:
             scores = self._session.scores(self._job, task)
             if scores.item(row := int(scores.argmax())) == NO_FIT:
                 return
-            self._hold(row, pod_requests(task.pod.spec))
+            self._hold(row, {**task.amounts, self._job.resource: task.count})
 
     def _lacks_copies(self, task: Task) -> bool:
         """Return whether the amounts still lacking are those of whole pods like this one."""
@@ -194,7 +195,9 @@ class _Placeholders:
         self._lacking -= amounts
         uid = _uid(self._job, len(self._rows))
         self._rows.append(row)
-        self._session.occupy(Holding(uid=uid, row=row, amounts=tuple(amounts.items())))
+        pairs, account = tuple(amounts.items()), self._session.account
+        claims = tuple(claim for name, size in pairs for claim in account(name).claims(row, size))
+        self._session.occupy(Holding(uid=uid, row=row, amounts=pairs, device_claims=claims))
         _charge(self._session, self._shares, self._job, amounts, 1)
 
 

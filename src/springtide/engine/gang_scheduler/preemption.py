@@ -34,7 +34,6 @@ from springtide.engine.gang_scheduler.reservations import Reservations
 from springtide.engine.gang_scheduler.services import has_independent_replicas, is_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.victims import Victim, order_victims, tasks_of
-from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.model.gang import VOLCANO_GENERATED_PREFIX
 from springtide.model.gang_job import Assignment, EvictionReason, Job, Task
@@ -296,10 +295,9 @@ class VictimSearch:
         for task in victim.tasks:
             if task.pod.uid not in counted and self._session.row_of(task) is not None:
                 counted.add(task.pod.uid)
-                requests = pod_requests(task.pod.spec)
-                loss.pods.update(requests)
+                loss.pods.update(task.amounts)
                 if task.pod.node_name:
-                    loss.bound.update(requests)
+                    loss.bound.update(task.amounts)
         for holding in kept(self._session, victim.job) if victim.cost.stops_job else ():
             if holding.uid not in counted:
                 counted.add(holding.uid)
@@ -329,7 +327,9 @@ class VictimSearch:
     def _release(self, victims: Sequence[Victim]) -> list[tuple[Job, Task]]:
         released = self._placed(victims)
         for job, task in released:
-            self._session.release(task.pod.uid)
+            # Volcano looks for no victims on a node that lacks the devices of a claim.
+            keeps_claims = self._session.input.is_behind_volcano and bool(task.pod.node_name)
+            self._session.release(task.pod.uid, keeps_claims=keeps_claims)
             self._shares.charge(job, (task,), -1)
         for victim in victims:
             if victim.cost.stops_job:

@@ -12,7 +12,6 @@ from collections.abc import Sequence
 from typing import Final
 
 from springtide.base.formatting import join_truncated
-from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_scheduler.min_resources import Started, start_job
 from springtide.engine.gang_scheduler.queues import QueueShares
 from springtide.engine.gang_scheduler.session import Session
@@ -21,7 +20,7 @@ from springtide.model.gang_job import Assignment, Job, MissReason, Waiting, Wait
 from springtide.model.workload_record import Home
 
 _REMOVAL_S: Final = 10
-"""The time that a kubelet gets to remove a pod after its grace period."""
+"""The time that a kubelet gets to remove a pod after its grace period, or Kubernetes its claims."""
 
 
 def wait_instead_of_pulling(
@@ -76,15 +75,13 @@ def _after_terminations(
     session: Session, shares: QueueShares, job: Job, placed: Sequence[Assignment], pulled_s: float
 ) -> tuple[Assignment, ...]:
     """Return the places that terminating pods leave, if the gang runs there before `pulled_s`."""
-    if session.config.return_wait_s is not None:
+    if session.config.return_wait_s is not None or pulled_s <= session.now_s:
         return ()
     busy = {item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY}
     gone_s = {
-        task.pod.uid: at_s
-        for other in (session.jobs.values() if pulled_s > session.now_s else ())
-        for task in other.terminating
-        if task.pod.node_name in busy
-        and session.now_s < (at_s := parse_timestamp(task.pod.deleted) + _REMOVAL_S) < pulled_s
+        item.uid: at_s
+        for item in session.departures
+        if item.node in busy and session.now_s < (at_s := item.deadline_s + _REMOVAL_S) < pulled_s
     }
     if not gone_s:
         return ()

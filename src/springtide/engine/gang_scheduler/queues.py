@@ -17,7 +17,7 @@ from springtide.base.resource_names import CPU
 from springtide.engine.gang_scheduler.allocate import missing_pods, required_first
 from springtide.engine.gang_scheduler.queue_tree import Demand, QueueTree
 from springtide.engine.gang_scheduler.session import Session
-from springtide.engine.scheduler.framework.requests import is_counted, pod_requests
+from springtide.engine.scheduler.framework.requests import is_counted
 from springtide.model.columns import Int64
 from springtide.model.gang import PodGroup
 from springtide.model.gang_job import Job, Task
@@ -51,7 +51,7 @@ def requested(tasks: Iterable[Task], resource: str) -> int:
     """Return the total request of tasks."""
     if resource == "pods":
         return sum(1 for _ in tasks)
-    return sum([pod_requests(task.pod.spec).get(resource, 0) for task in tasks])
+    return sum([task.amounts.get(resource, 0) for task in tasks])
 
 
 def next_tasks(job: Job) -> Sequence[Task]:
@@ -60,8 +60,10 @@ def next_tasks(job: Job) -> Sequence[Task]:
 
 
 def unbound(task: Task) -> Task:
-    """Return a task as its replacement would be. A bound pod fits only its own node."""
-    return replace(task, pod=replace(task.pod, node_name="")) if task.pod.node_name else task
+    """Return a task as its replacement would be. A bound pod fits only its own node and devices."""
+    if not task.pod.node_name:
+        return task
+    return replace(task, pod=replace(task.pod, node_name="", made_claims=()))
 
 
 def min_resources(group: PodGroup | None) -> dict[str, int]:
@@ -274,25 +276,28 @@ class QueueShares:
 def free_by_row(session: Session, resource: str, *, is_accelerator: bool) -> Int64:
     """Return what is free on each row, and 0 for nodes that take no pods."""
     ledger = session.ledger
-    index, free = ledger.resources.index(resource), np.zeros(ledger.count, np.int64)
+    sizes, unused = (amounts.tolist() for amounts in session.account(resource).amounts())
+    free = np.zeros(ledger.count, np.int64)
     for row, node in enumerate(ledger.nodes):
         npu = session.npu[row]
         if not node.is_ready or ledger.unschedulable[row] or (npu and npu.is_unhealthy):
             continue
-        size = ledger.resources.allocatable.item(index, row)
+        size, used = sizes[row], sizes[row] - unused[row]
         # HAMi advertises every device several times.
         if is_accelerator and (inventories := ledger.inventories_at(row)):
             size = min(size, sum(len(item.devices) for item in inventories.values()))
-        free[row] = max(size - ledger.resources.used.item(index, row), 0)
+        free[row] = max(size - used, 0)
     return free
 
 
 def cap(job: Job, resource: str, remaining: float) -> Job:
     """Return the job with pending tasks that together request at most `remaining`."""
-    excess = set()
+    excess: set[str] = set()
     for task in required_first(job, job.pending):
         amount = requested((task,), resource)
-        if amount and amount > remaining:
+        # A pod that shares a claim must not start without the pod that pays for it.
+        is_sharer = excess and task.count and not amount and resource == job.resource
+        if is_sharer or (amount and amount > remaining):
             excess.add(task.pod.uid)
         else:
             remaining -= amount
@@ -307,9 +312,12 @@ def _capacity(session: Session, resource: str) -> int:
     bound = (
         task for job in jobs for task in (*job.running, *job.terminating) if task.pod.node_name
     )
-    free = free_by_row(
-        session, resource, is_accelerator=any(job.resource == resource for job in jobs)
-    )
+    with session.trial():
+        for pod in session.input.gone_pods:
+            session.release(pod.uid)
+        free = free_by_row(
+            session, resource, is_accelerator=any(job.resource == resource for job in jobs)
+        )
     return requested(bound, resource) + int(free.sum())
 
 

@@ -2,7 +2,7 @@
 
 A reservation is checked against the cluster in every cycle. It ends when its pods are bound or
 gone, or when they would no longer fit, which includes a victim that outstays its grace period
-and the timeout.
+and the timeout. A victim has left only once Kubernetes has deallocated its claims.
 
 An eviction should start a job. So a reservation is final in the cycle in which it can be bound, and
 until then it yields only to a job that puts its evictions to use.
@@ -94,6 +94,13 @@ class Reservations:
                 if now_s - before[uid] < timeout_s:
                     self.leaving.append(uid)
                     self.evict(session, replace(self.evictions[uid], job=job.key, task=task))
+        for gone in session.input.gone_pods:
+            # Kubernetes deallocates claims at once, but its controller may be restarting.
+            ended_s = session.history.ended_s[gone.uid]
+            self.since_s.setdefault(gone.uid, before.get(gone.uid, ended_s))
+            if now_s < ended_s + timeout_s:
+                self.leaving.append(gone.uid)
+                session.wake_at(ended_s + timeout_s)
         self.evictions = {uid: e for uid, e in self.evictions.items() if uid in self.since_s}
         self.inherited_victims.intersection_update(self.since_s)
 

@@ -74,8 +74,8 @@ def _may_return(session: Session, shares: QueueShares, job: Job) -> bool:
     if _fits_without(session, job, in_the_way):
         return True
     # The peak is still on, and its end may free a substitute for a node that the gang has lost.
+    in_the_way += [item.uid for item in session.departures]
     for other in session.jobs.values():
-        in_the_way += [task.pod.uid for task in other.terminating]
         in_the_way += [task.pod.uid for task in other.tasks if task.count and is_service(task.pod)]
     return _fits_without(session, job, in_the_way)
 

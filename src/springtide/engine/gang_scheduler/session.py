@@ -8,10 +8,11 @@ from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager
 from functools import cached_property, partial
 from math import inf
-from typing import Protocol
+from typing import NamedTuple, Protocol
 
 import numpy as np
 
+from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_planning.domain_index import DomainIndex
 from springtide.engine.gang_scheduler.candidates import CandidateCache, Candidates
 from springtide.engine.gang_scheduler.columns import NO_FIT
@@ -20,6 +21,7 @@ from springtide.engine.gang_scheduler.history import History
 from springtide.engine.gang_scheduler.node_groups import with_node_groups
 from springtide.engine.gang_scheduler.policy import ChipRule, Preference
 from springtide.engine.gang_scheduler.services import is_replica
+from springtide.engine.placement.account import ResourceAccount
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.result import holding_of
 from springtide.engine.placement.tables import ClassTables
@@ -40,6 +42,7 @@ from springtide.model.gang_job import (
 from springtide.model.ledger import Holding
 from springtide.model.npu import ChipGrant, free_mask
 from springtide.model.overlay import Overlay
+from springtide.model.resource_claims import HeldClaim
 
 
 class GangPolicy(Protocol):
@@ -74,6 +77,15 @@ class GangPolicy(Protocol):
 
 PolicyFactory = Callable[[Job, GangConfig], GangPolicy]
 """Returns a job's policy, or raises `InvalidJobError`."""
+
+
+class Departure(NamedTuple):
+    """A pod that is terminating, or whose claims are. It should have left its node by `deadline_s`."""
+
+    uid: str
+    node: str
+    deadline_s: float
+    description: str
 
 
 class Session:
@@ -115,6 +127,7 @@ class Session:
         self._policy_for = policy_for
         self._owners: dict[str, str] = {}  # Also of the stand-in jobs that are not in `jobs`.
         self._policies: dict[str, GangPolicy] = {}
+        self._accounts: dict[str, ResourceAccount] = {}
         self._preferences: dict[str, Preference] = {}
         self._overlay = Overlay(ledger)
         self._undo: list[Callable[[], object]] = []
@@ -194,6 +207,31 @@ class Session:
     def has_image(self, task: Task) -> Bool:
         """Return which rows have the largest of the task's images."""
         return has_largest_image(task.pod.preferences.images, self.ledger)
+
+    def account(self, resource: str) -> ResourceAccount:
+        """Return the live amounts of a resource, from device plugins and from DRA."""
+        if resource not in self._accounts:
+            self._accounts[resource] = ResourceAccount(self.tables, resource)
+        return self._accounts[resource]
+
+    @cached_property
+    def departures(self) -> list[Departure]:
+        """Return the pods that will free their capacity without an eviction."""
+        pods = (task.pod for job in self.jobs.values() for task in job.terminating)
+        departures = {
+            pod.uid: Departure(
+                pod.uid,
+                pod.node_name,
+                parse_timestamp(pod.deleted),
+                f"pod {pod.key} is terminating",
+            )
+            for pod in pods
+        }
+        for gone in self.input.gone_pods:
+            text = f"resource claim {gone.claims[0]} is still allocated"
+            ended_s = self.history.ended_s.get(gone.uid, self.now_s)
+            departures[gone.uid] = Departure(gone.uid, gone.node, ended_s, text)
+        return list(departures.values())
 
     @cached_property
     def by_name(self) -> Rows:
@@ -289,12 +327,23 @@ class Session:
         """Call a function if the innermost transaction, or one around it, is reverted."""
         self._undo.append(undo)
 
-    def release(self, uid: str) -> None:
+    def hold_gone_pods(self) -> None:
+        """Let the pods that are gone hold their claims again, so that `release` can free them."""
+        kept, rows = self.ledger.held_claims.kept, self.ledger.rows
+        if not (self.input.gone_pods and self.ledger.count):
+            return
+        for pod in self.input.gone_pods:
+            claims = tuple(HeldClaim(key, kept[key]) for key in pod.claims)
+            # Any row will do for devices that several nodes can reach.
+            self.occupy(Holding(uid=pod.uid, row=rows.get(pod.node, 0), device_claims=claims))
+        held = {key for pod in self.input.gone_pods for key in pod.claims}
+        self._overlay.keep_claims({key: item for key, item in kept.items() if key not in held})
+
+    def release(self, uid: str, *, keeps_claims: bool = False) -> None:
         """Free the capacity that a pod holds, if any, and withdraw its assignment."""
         if uid not in self.ledger.holdings:
             return
-        if uid not in self.assignments:
-            # A claim stays allocated for a while after its pod is gone, so no job may count on it.
+        if keeps_claims:
             self._overlay.keep_claims_of([self.ledger.holdings[uid]])
         holding = self._overlay.release(uid)
         self._undo.append(partial(self._take, holding, self._free(holding)))

@@ -208,9 +208,9 @@ def _choose(session: Session, shares: QueueShares, job: Job, ahead: Sequence[Hol
     free = free_by_row(session, share_resource(job), is_accelerator=bool(job.resource)).tolist()
     ending: dict[int, list[Task]] = defaultdict(list)
     with session.trial():
+        for item in session.departures:
+            session.release(item.uid)
         for other in session.jobs.values():
-            for task in other.terminating:
-                session.release(task.pod.uid)
             if other.key != job.key and _may_end(other, job):
                 tasks = [task for task in other.tasks if session.row_of(task) is not None]
                 release_kept(session, shares, other)

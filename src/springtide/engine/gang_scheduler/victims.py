@@ -72,9 +72,8 @@ def order_victims(
     session: Session, victims: Sequence[Victim], resource: str, amount: int
 ) -> list[Victim]:
     """Order victims so that those which together free `amount` on one node are adjacent."""
-    resources = session.ledger.resources
-    index = resources.index(resource)
-    free = (resources.allocatable[index] - resources.used[index]) % max(amount, 1)
+    _, free = session.account(resource).amounts()
+    free %= max(amount, 1)
     partial: dict[int, list[Victim]] = defaultdict(list)
     bundles = []
     for victim in victims:

@@ -5,22 +5,35 @@ Cards from DRA count under the resource that `class_resource` gives their Device
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from functools import lru_cache
 from typing import TYPE_CHECKING
 
 import numpy as np
 
-from springtide.base.resource_names import CPU, MEMORY
+from springtide.base.resource_names import CPU, IMPLICIT_PREFIX, MEMORY
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scheduler.dra.pod_claims import ResolvedClaims, resolve_claims
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import DRIVER_RESOURCES
 from springtide.model.columns import Int64, Rows
-from springtide.model.device_requests import class_resource, may_count_devices
+from springtide.model.device_requests import (
+    QUEUE_CLASS_PREFIX,
+    accelerator_resource,
+    class_resource,
+    may_count_devices,
+)
 from springtide.model.ledger import Holding
 from springtide.model.pod import Pod
-from springtide.model.resource_claims import DraObjects
-from springtide.model.resource_slices import PoolName
+from springtide.model.resource_claims import (
+    DEVICES_MAX,
+    ClaimContent,
+    ClaimDeviceRequest,
+    DraObjects,
+    ExactRequest,
+    HeldClaim,
+)
+from springtide.model.resource_slices import DeviceClass, PoolName
 
 if TYPE_CHECKING:
     from springtide.engine.scheduler.dra.evaluator import DeviceSupply, Shortfall
@@ -67,6 +80,58 @@ def held_amount(holding: Holding, resource: str) -> int:
         return requested
     devices = (device for claim in holding.device_claims for device in claim.allocation.devices)
     return sum(DRIVER_RESOURCES.get(d.driver) == resource and not d.admin_access for d in devices)
+
+
+class ResourceAccount:
+    """The current amounts of one resource on the ledger's rows, whichever pods use it.
+
+    The cards of several DeviceClasses, or of a class and a plugin, may be the same. So the source
+    that shows the most counts.
+    """
+
+    def __init__(self, tables: ClassTables, resource: str) -> None:
+        self._ledger = tables.ledger
+        self._index = tables.ledger.resources.index(resource)
+        self._plugin = tables.framework.dra_plugin
+        classes = tables.framework.devices.classes if tables.framework.devices else {}
+        self._classes = [name for name, item in classes.items() if _supplies(item, resource)]
+
+    def amounts(self) -> tuple[Int64, Int64]:
+        """Return what is allocatable on each row, and what is free. Too much use makes that negative."""
+        ledger, resources = self._ledger, self._ledger.resources
+        sizes = resources.allocatable[self._index, : ledger.count]
+        free = sizes - resources.used[self._index, : ledger.count]
+        for name in self._classes:
+            evaluator = self._plugin.allocator.evaluator(_plain_claims(name, 1))
+            states = self._plugin.allocator.states(ledger, evaluator)
+            has, has_free = states.counts(evaluator, states.of(np.arange(ledger.count)))
+            sizes, free = np.maximum(sizes, has), np.where(has, np.maximum(free, has_free), free)
+        return sizes, free
+
+    def claims(self, row: int, amount: int) -> tuple[HeldClaim, ...]:
+        """Return claims that take an amount of a row's free DRA devices, as far as there are any."""
+        from springtide.engine.scheduler.dra.results import claim_allocations  # noqa: PLC0415
+
+        ledger, node = self._ledger, self._ledger.names[row]
+        for name in self._classes:
+            pools = self._plugin.allocator.pool_index.for_node(ledger.nodes[row], node)
+            evaluator = self._plugin.allocator.evaluator(_plain_claims(name, amount))
+            if solution := evaluator.allocate(pools, ledger.held_claims.usage.for_pool):
+                return tuple(HeldClaim("", item) for item in claim_allocations(solution, node=node))
+        return ()
+
+
+def _supplies(device_class: DeviceClass, resource: str) -> bool:
+    names = (prefix + device_class.name for prefix in (IMPLICIT_PREFIX, QUEUE_CLASS_PREFIX))
+    return resource in {accelerator_resource(device_class), device_class.extended_resource, *names}
+
+
+@lru_cache(maxsize=256)
+def _plain_claims(class_name: str, count: int) -> tuple[ClaimContent, ...]:
+    """Return claims for a number of devices of a class. One claim holds only so many."""
+    sizes = [min(count - taken, DEVICES_MAX) for taken in range(0, count, DEVICES_MAX)]
+    requests = (ClaimDeviceRequest(name="devices", class_name=class_name, count=n) for n in sizes)
+    return tuple(ClaimContent(requests=(ExactRequest(request),)) for request in requests)
 
 
 class Account:

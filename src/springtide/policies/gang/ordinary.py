@@ -128,8 +128,8 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
 
 def _where_unused(session: Session, job: Job, costs: Float64) -> Float64:
     """Return the costs of homes. A node that is in use anyway delays no gang further."""
-    resources = session.ledger.resources
-    return np.where(resources.used[resources.index(job.resource)][: len(costs)] > 0, 0, costs)
+    sizes, free = session.account(job.resource).amounts()
+    return np.where(free < sizes, 0, costs)
 
 
 def _takes_any_rank(task: Task) -> bool:

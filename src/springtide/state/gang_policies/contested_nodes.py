@@ -1,7 +1,7 @@
 """Finds the nodes whose devices both the gang scheduler and another scheduler can give out.
 
-Schedulers do not see each other's decisions until the bind, so the kubelet rejects one of two pods.
-Neither can the gang scheduler evict the other's pods, nor keep them from reserved devices.
+Schedulers do not see each other's decisions until the bind, so the kubelet rejects one of two pods,
+or two claims get one device. Neither can the gang scheduler evict the other's pods, nor keep them from reserved devices.
 """
 
 from collections.abc import Hashable, Iterable, Iterator
@@ -12,10 +12,12 @@ from msgspec.structs import replace
 
 from springtide.base.formatting import join_truncated
 from springtide.base.taints import SCHEDULER_TAINT
+from springtide.engine.placement.account import Account, ResourceAccount
 from springtide.model.columns import Bool
 from springtide.model.pod import Pod
+from springtide.model.resource_claims import DraObjects
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_policies.gang_jobs import accelerator_request
+from springtide.state.gang_policies.demand import Demands, accelerator_demand
 
 
 class Contest(NamedTuple):
@@ -61,21 +63,23 @@ def find_contests(pods: Iterable[Pod], state: ClusterState, scheduler: str) -> I
 def _kinds(pods: Iterable[Pod], state: ClusterState) -> list[Pod]:
     """Return one of the pods that can use the same stock nodes."""
     by_spec = {p.spec: p for p in pods if not (p.is_finished or p.is_daemon or p.is_mirror)}
+    demands = Demands(state.tables.framework.devices or DraObjects())
     models, kinds = state.device_models, dict[Hashable, Pod]()
     for spec, pod in by_spec.items():
-        if resource := accelerator_request(spec)[0]:
+        if resource := demands.of(pod).resource:
             model = models.select(pod)
             if not (model.lacks_hami or (model.requires_hami and models.device_resources(spec))):
                 place = spec.tolerations, spec.node_selector, spec.required_node_terms
-                kinds.setdefault((spec.scheduler_name, resource, place), pod)
+                kinds.setdefault((spec.scheduler_name, resource, spec.device_claims, place), pod)
     return list(kinds.values())
 
 
 def _usable(pod: Pod, state: ClusterState) -> Bool:
-    ledger = state.tables.ledger
-    index = ledger.resources.find(accelerator_request(pod.spec)[0])
-    if index is None:
-        return np.zeros(ledger.count, np.bool_)
-    table = state.tables.table(state.classifier.class_of(replace(pod, node_name="")))
-    offered = ledger.resources.allocatable[index, : ledger.count] > 0
-    return offered & ~table.permanent[: ledger.count]
+    tables, count = state.tables, state.tables.ledger.count
+    resource, _ = accelerator_demand(pod, tables.framework.devices or DraObjects())
+    pod_class = state.classifier.class_of(replace(pod, node_name="", made_claims=()))
+    sizes, _ = ResourceAccount(tables, resource).amounts()
+    is_usable: Bool = (sizes > 0) & ~tables.table(pod_class).permanent[:count]
+    for shortfall, rows in Account(tables, pod_class).shortfalls(np.flatnonzero(is_usable)).items():
+        is_usable[rows] = not (shortfall and shortfall.is_lasting)
+    return is_usable

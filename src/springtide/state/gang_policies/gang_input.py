@@ -16,8 +16,10 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_policies.gang_jobs import accelerator_request, collect_jobs
+from springtide.state.gang_policies.demand import Demands, accelerator_request
+from springtide.state.gang_policies.gang_jobs import collect_jobs
 from springtide.state.gang_policies.gang_settings import read_settings
+from springtide.state.gang_policies.gone_pods import find_gone_pods
 from springtide.state.gang_policies.scale_ups import read_scale_ups
 from springtide.state.gang_policies.volcano_settings import ignored_settings
 from springtide.state.pods import with_unique_uids
@@ -100,6 +102,7 @@ class GangInputBuilder:
             for node in decoded.nodes
         ]
         problems += [problem for entry in entries for problem in entry.problems]
+        demands = Demands(decoded.device_objects)
         jobs = collect_jobs(
             managed,
             decoded.pod_groups,
@@ -108,6 +111,7 @@ class GangInputBuilder:
             classifier=state.classifier,
             cache=self._jobs,
             shared_owners=self._shared_owners,
+            demands=demands,
             hyper_nodes=decoded.hyper_nodes,
         )
         return GangInput(
@@ -115,9 +119,10 @@ class GangInputBuilder:
             jobs=jobs,
             npu_nodes={entry.npu.name: entry.npu for entry in entries if entry.npu},
             grants={uid: grant for entry in entries for uid, grant in entry.grants.items()},
-            queues=decoded.queues,
+            queues=tuple(map(demands.counted_queue, decoded.queues)),
             budgets=decoded.budgets,
             node_pods=pods_by_node,
+            gone_pods=find_gone_pods(decoded, state.tables.ledger),
             problems=tuple(
                 replace(problem, source=decoded.sources.get(problem.object, ""))
                 for problem in (

@@ -1,10 +1,7 @@
 """Groups pods into the jobs of the gang scheduler. A malformed job carries its own error."""
 
-import re
 from collections import Counter
 from collections.abc import Container, Iterable, Mapping, Sequence
-from functools import lru_cache
-from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -13,16 +10,18 @@ from springtide.base.annotations import NODE
 from springtide.base.generations import GenerationCache
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.devices.rejections import NEEDS_HAMI
-from springtide.engine.placement.account import pod_amounts
 from springtide.engine.placement.classes import PodClassifier
-from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, pod_requests
-from springtide.model.accelerators import accelerator_family
 from springtide.model.gang import PodGroup
 from springtide.model.gang_job import CHECKPOINT_ANNOTATION, DEFAULT_QUEUE, NO_RANK, Job, Task
-from springtide.model.pod import Pod, PodSpec
-from springtide.model.resource_claims import DraObjects
+from springtide.model.pod import Pod
 from springtide.model.topology import HyperNode
 from springtide.model.workload import HASH_LABEL
+from springtide.state.gang_policies.demand import (
+    NPU_RESOURCE,
+    Demands,
+    PodDemand,
+    accelerator_request,
+)
 from springtide.state.gangs.definition import SUCCEEDED, GangDefinition, define_gangs, is_member
 from springtide.state.pod_owners import workload_name
 from springtide.wire.ascend.jobs import read_ranks, read_recovery
@@ -31,36 +30,17 @@ from springtide.wire.ascend.values import parse_integer
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION, role_of
 
-NPU_RESOURCE: Final = re.compile(r"huawei\.com/(npu(-core)?|Ascend(910|310P?)(-[0-9]+c.*)?)")
-
 
 class _Members(msgspec.Struct):
     """The pods of one job, and their gang if they have one."""
 
     gang: GangDefinition | None = None
     pods: list[Pod] = []
+    demands: list[PodDemand] = []
     pending: set[str] = set()
     uses_hami: bool = False
     error: str = ""
     priority: int | None = None
-
-
-@lru_cache(maxsize=SPEC_CACHE_ENTRIES)
-def accelerator_request(spec: PodSpec) -> tuple[str, int]:
-    """Return the accelerator resource that a pod requests and its amount, or ('', 0)."""
-    return _first_accelerator(pod_requests(spec))
-
-
-def accelerator_demand(pod: Pod, objects: DraObjects) -> tuple[str, int]:
-    """Like `accelerator_request`, but the pod may claim the accelerators instead."""
-    return _first_accelerator(pod_amounts(pod, objects))
-
-
-def _first_accelerator(amounts: Mapping[str, int]) -> tuple[str, int]:
-    for name, count in sorted(amounts.items()):
-        if count and (NPU_RESOURCE.fullmatch(name) or accelerator_family(name)):
-            return name, count
-    return "", 0
 
 
 def queue_of(pod: Pod, group: PodGroup | None) -> str:
@@ -76,6 +56,7 @@ def collect_jobs(
     classifier: PodClassifier,
     cache: GenerationCache[Job],
     shared_owners: set[str],
+    demands: Demands,
     hyper_nodes: tuple[HyperNode, ...] = (),
 ) -> tuple[Job, ...]:
     """Return the jobs, oldest first. `schedulable` has the uids of pods that wait for a node.
@@ -91,7 +72,9 @@ def collect_jobs(
         if not pod.gang_links:
             key = _ungrouped_name(pod)
             (by_name.get(key) or by_name.setdefault(key, _Members())).pods.append(pod)
+    by_uid = demands.of_jobs([members.pods for members in by_name.values()])
     for members in by_name.values():
+        members.demands = [by_uid[pod.uid] for pod in members.pods]
         for pod in members.pods:
             if pod.uid in schedulable:
                 members.pending.add(pod.uid)
@@ -128,11 +111,11 @@ def _ungrouped_name(pod: Pod) -> tuple[str, str]:
 def _build_job(key: str, members: _Members) -> Job:
     gang = members.gang
     group = gang.group if gang else None
-    tasks = _tasks(members.pods)
+    tasks = _tasks(members)
     live = [task for task in tasks if not (task.pod.is_terminating or task.pod.is_finished)]
     workers = [task for task in live if task.count]
     first = (workers or [task for task in tasks if task.count] or tasks)[0].pod
-    resource, _ = accelerator_request(first.spec)
+    resource = members.demands[members.pods.index(first)].resource
     counted = gang.members if gang else filter(is_member, members.pods)
     succeeded_roles = [role_of(pod) for pod in counted if pod.phase == SUCCEEDED]
     ended = [task for task in tasks if not is_member(task.pod)]
@@ -150,8 +133,9 @@ def _build_job(key: str, members: _Members) -> Job:
         priority=priority if members.priority is None else members.priority,
         created=(group and group.created) or min(pod.created for pod in members.pods),
         resource=resource,
-        # HAMi uses some of the same resource names.
+        # HAMi and DeviceClasses use some of the same resource names.
         is_npu=bool(NPU_RESOURCE.fullmatch(resource))
+        and resource == accelerator_request(first.spec)[0]
         and not (members.uses_hami or NODE in first.annotations),
         labels={**first.labels, **group.labels} if group else first.labels,
         annotations={**first.annotations, **group.annotations} if group else first.annotations,
@@ -182,12 +166,18 @@ def _build_job(key: str, members: _Members) -> Job:
     return job
 
 
-def _tasks(pods: Sequence[Pod]) -> list[Task]:
-    counts = {pod.uid: accelerator_request(pod.spec)[1] for pod in pods}
-    ranks = read_ranks([pod for pod in pods if counts[pod.uid]])
+def _tasks(members: _Members) -> list[Task]:
+    pairs = list(zip(members.pods, members.demands, strict=True))
+    ranks = read_ranks([pod for pod, demand in pairs if demand.count])
     tasks = [
-        Task(pod=pod, rank=ranks.get(pod.uid, NO_RANK), role=role_of(pod), count=counts[pod.uid])
-        for pod in pods
+        Task(
+            pod=pod,
+            rank=ranks.get(pod.uid, NO_RANK),
+            role=role_of(pod),
+            count=demand.count,
+            amounts=demand.amounts,
+        )
+        for pod, demand in pairs
     ]
     return sorted(tasks, key=lambda task: (task.rank, task.pod.name))
 

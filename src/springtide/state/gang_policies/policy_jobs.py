@@ -34,8 +34,8 @@ from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_policies.demand import accelerator_request
 from springtide.state.gang_policies.gang_input import build_gang_input
-from springtide.state.gang_policies.gang_jobs import accelerator_request
 from springtide.state.gangs.definition import with_excess_resources
 from springtide.state.reporting.sections import GangPlaces
 from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, is_health_config_map, names_policy

@@ -16,8 +16,8 @@ from springtide.model.pod import Pod
 from springtide.model.resources import amounts
 from springtide.policies.gang.vnpu import MODELS
 from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_policies.demand import accelerator_request
 from springtide.state.gang_policies.gang_input import GangInputBuilder
-from springtide.state.gang_policies.gang_jobs import accelerator_request
 from springtide.state.usage.availability import is_running
 from springtide.state.usage.records import CountedDevice, DeviceKind, Manager, NpuChips, PodShare
 from springtide.wire.ascend.nodes import chip_resource

@@ -11,7 +11,13 @@ import msgspec
 
 from springtide.base.selectors import NodeSelectorTerm
 from springtide.model.pod import Pod
-from springtide.model.resource_claims import ClaimAllocation, ClaimedDevice, DraObjects
+from springtide.model.resource_claims import (
+    ClaimAllocation,
+    ClaimDeviceRequest,
+    ClaimedDevice,
+    DraObjects,
+    ExactRequest,
+)
 from springtide.model.resource_slices import SliceDevice
 from springtide.model.storage import AVAILABLE, VolumeClaim
 from springtide.wire.k8s.dra import PODS
@@ -21,6 +27,8 @@ Json = Mapping[str, Any]
 
 BOUND_BY_CONTROLLER: Final = "pv.kubernetes.io/bound-by-controller"
 CLAIM_FINALIZER: Final = "resource.kubernetes.io/delete-protection"
+_IMPLICIT_ANNOTATION: Final = "resource.kubernetes.io/extended-resource-claim"
+_NAME_PREFIX_MAX: Final = 200
 
 
 def selected_node(claim: Json) -> str | None:
@@ -62,6 +70,51 @@ def release_volume(volume: Json, claim: VolumeClaim) -> Json | None:
 def consumer(pod: Pod) -> Json:
     """Return a pod's entry of `reservedFor`."""
     return {"resource": PODS, "name": pod.name, "uid": pod.uid}
+
+
+def implicit_claim_name(pod: Pod) -> str:
+    """Return the name of the claim for a pod's extended resources.
+
+    kube-scheduler's ends at random. Ours follows from the pod, so no retry can leave a second claim.
+    """
+    return f"{pod.name[:_NAME_PREFIX_MAX].rstrip('.-')}-extended-resources-{pod.uid[:8]}"
+
+
+def implicit_claim(pod: Pod, requests: Iterable[ExactRequest]) -> Json:
+    """Return the ResourceClaim for a pod's extended resources, which is deleted with the pod."""
+    owner = {
+        "apiVersion": "v1",
+        "kind": "Pod",
+        "name": pod.name,
+        "uid": pod.uid,
+        "controller": True,
+    }
+    metadata = {
+        "name": implicit_claim_name(pod),
+        "namespace": pod.namespace,
+        "annotations": {_IMPLICIT_ANNOTATION: "true"},
+        "ownerReferences": [owner],
+        "finalizers": [CLAIM_FINALIZER],
+    }
+    entries = []
+    for request in (entry.request for entry in requests):
+        exactly = {
+            "deviceClassName": request.class_name,
+            "allocationMode": request.mode,
+            "count": request.count,
+        }
+        entries.append({"name": request.name, "exactly": exactly})
+    return {"metadata": metadata, "spec": {"devices": {"requests": entries}}}
+
+
+def implicit_claim_status(pod: Pod, uses: Iterable[tuple[str, str, ClaimDeviceRequest]]) -> Json:
+    """Return the patch of a pod's status that tells the kubelet which container gets which devices."""
+    mappings = [
+        {"containerName": container, "resourceName": resource, "requestName": request.name}
+        for container, resource, request in uses
+    ]
+    status = {"resourceClaimName": implicit_claim_name(pod), "requestMappings": mappings}
+    return {"extendedResourceClaimStatus": status}
 
 
 def chosen_requests(claim: Json, allocation: ClaimAllocation) -> dict[str, Json]:

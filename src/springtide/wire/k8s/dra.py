@@ -200,8 +200,10 @@ def to_resource_claim(claim: dra_schema.ResourceClaim) -> ResourceClaim:
         content=_content(claim.spec, path="spec"),
         allocation=_allocation(status.allocation),
         reserved_for=tuple(ref.uid for ref in status.reserved_for if ref.resource == PODS),
+        has_other_consumers=any(ref.resource != PODS for ref in status.reserved_for),
         owner=to_owner(metadata),
         is_terminating=bool(metadata.deletion_timestamp),
+        deleted=metadata.deletion_timestamp or "",
     )
 
 

@@ -286,15 +286,3 @@ async def test_next_leader_finishes_or_releases_the_claims_of_a_killed_one(write
     statuses = [live.get(name, CLAIM).get("status", {}) for name in UNBOUND]
     assert [len(status.get("reservedFor", ())) for status in statuses] == [still_fits] * 2
     assert ["allocation" in status for status in statuses] == [still_fits] * 2
-
-
-async def test_extended_resource_that_only_dra_offers_is_not_bound_without_its_devices():
-    cluster = gpu_cluster("a", 0)
-    cluster.add_job("g", 1, 1)
-    add_objects(cluster, device_class(extendedResourceName=GPU), resource_slice("a"))
-    live = LiveGangs(cluster)
-
-    async with live.running():
-        assert live.placement() == {"g-0": None}
-
-    assert "use a resource claim" in live.get("g-0")["status"]["conditions"][0]["message"]

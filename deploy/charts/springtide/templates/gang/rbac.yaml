@@ -21,7 +21,8 @@
   - {apiGroups: [scheduling.volcano.sh], resources: [queues], verbs: [create]}
   {{- end }}
   - {apiGroups: [""], resources: [persistentvolumes, persistentvolumeclaims], verbs: [get, patch]}
-  - {apiGroups: [resource.k8s.io], resources: [resourceclaims], verbs: [get, update]}
+  - {apiGroups: [resource.k8s.io], resources: [resourceclaims], verbs: [get, update, create, delete]}
+  - {apiGroups: [authorization.k8s.io], resources: [selfsubjectaccessreviews], verbs: [create]}
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims/status, resourceclaims/binding], verbs: [patch]}
   - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [get]}
 {{ include "springtide.role" (list . "") }}

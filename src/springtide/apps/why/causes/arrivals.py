@@ -23,7 +23,7 @@ from springtide.model.node import Node
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.step import Step
-from springtide.state.gang_policies.gang_jobs import accelerator_demand
+from springtide.state.gang_policies.demand import accelerator_demand
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.status import runs_in_turns
 from springtide.wire.k8s.workloads import WorkloadEntry

@@ -18,7 +18,7 @@ from springtide.apps.why.wording.victims import describe_outlook
 from springtide.model.admission import Wait
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod
-from springtide.state.gang_policies.gang_jobs import accelerator_demand
+from springtide.state.gang_policies.demand import accelerator_demand
 from springtide.state.preemption import is_predictable
 
 LacksRoomT = TypeVar("LacksRoomT", bound=LacksRoom)

@@ -12,10 +12,11 @@ from springtide.base.timestamps import format_timestamp
 from springtide.engine.explain.changes import ChangeKind
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod
+from springtide.model.resource_claims import DraObjects
 from springtide.state.gang_forecast import GangForecast, PodForecast
 
 
-def gang_victims(forecasts: Iterable[PodForecast]) -> Victims | None:
+def gang_victims(forecasts: Iterable[PodForecast], dra: DraObjects) -> Victims | None:
     """Return whom the gang scheduler evicts for any of these pods."""
     # The pods of a job share their victims, who may be thousands.
     evicting = {id(item.victims): item for item in forecasts if item.victims}.values()
@@ -24,7 +25,7 @@ def gang_victims(forecasts: Iterable[PodForecast]) -> Victims | None:
         return None
     return Victims(
         by=GANG_SCHEDULER,
-        jobs=by_workload(pods),
+        jobs=by_workload(pods, dra),
         are_leaving=all(pod.is_terminating for pod in pods),
         delay_s=max(item.delay_s for item in evicting),
     )
@@ -60,7 +61,7 @@ def describe_eviction(pods: Sequence[Pod], forecast: GangForecast) -> str:
 
 
 def with_forecast(
-    pods: Iterable[Pod], entries: Mapping[str, PodWhy], forecast: GangForecast
+    pods: Iterable[Pod], entries: Mapping[str, PodWhy], forecast: GangForecast, dra: DraObjects
 ) -> Iterator[tuple[str, PodWhy]]:
     """Yield the key and entry of each pod, which the filters alone have explained so far."""
     victims: dict[tuple[int, float], Victims | None] = {}
@@ -68,7 +69,7 @@ def with_forecast(
         entry = entries[pod.key]
         if own := forecast.pods.get(pod.uid):
             if (key := (id(own.victims), own.delay_s)) not in victims:
-                victims[key] = gang_victims([own])
+                victims[key] = gang_victims([own], dra)
             if text := _answer(entry, own, victims[key]):
                 entry = replace(entry, answer=text, chain=text, changes=(), groups=(), remedy="")
                 entry = replace(entry, fits=bool(own.node), obstacle=None, message="")

@@ -31,7 +31,7 @@ from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.model.accelerators import evident_resource, is_dra_plugin
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod
-from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
+from springtide.state.gang_policies.demand import NPU_RESOURCE, accelerator_request
 from springtide.wire.ascend.keys import is_health_config_map
 from springtide.wire.k8s.admission_input import ABSENT
 

@@ -20,8 +20,8 @@ from springtide.state.booking_labels import on_any_label
 from springtide.state.claim_charges import ClaimCharges
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.evaluation import Evaluation
+from springtide.state.gang_policies.demand import NPU_RESOURCE, accelerator_request
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
-from springtide.state.gang_policies.gang_jobs import NPU_RESOURCE, accelerator_request
 from springtide.state.queues.admission import Queues
 from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput

@@ -180,7 +180,8 @@ class JobEvaluator:
             cause = Preemption()
         workloads = kueue.victims()
         names = dict.fromkeys(name for hold in holds for name in hold.victims)
-        jobs = tuple(evicted_workload(name, workloads[name]) for name in names)
+        dra = self._evaluation.decoded.device_objects
+        jobs = tuple(evicted_workload(name, workloads[name], dra) for name in names)
         if cause.victims:
             jobs += cause.victims.jobs
         cause = replace(cause, victims=Victims(by=holds[0].system, jobs=jobs, race=race))

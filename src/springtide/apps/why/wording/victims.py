@@ -7,16 +7,17 @@ from springtide.apps.why.report import Victim
 from springtide.model.admission import Admission
 from springtide.model.kueue import Workload
 from springtide.model.pod import Pod
-from springtide.state.gang_policies.gang_jobs import accelerator_request
+from springtide.model.resource_claims import DraObjects
+from springtide.state.gang_policies.demand import Demands, template_count
 from springtide.state.pod_owners import workload_name
 from springtide.state.preemption import OWN_PREEMPTION
 from springtide.wire.documents import DecodedInput
 
 
-def evicted_workload(name: str, workload: Workload) -> Victim:
+def evicted_workload(name: str, workload: Workload, dra: DraObjects) -> Victim:
     admitted = {item.name: item.count for item in workload.assignments}
     counts = [(p.spec, admitted.get(p.name, p.count)) for p in workload.pod_sets]
-    devices = sum(accelerator_request(spec)[1] * count for spec, count in counts)
+    devices = sum(template_count(spec, workload.namespace, dra) * count for spec, count in counts)
     return Victim(job=name, pods=sum(count for _, count in counts), devices=devices)
 
 
@@ -37,16 +38,17 @@ def describe_outlook(pod: Pod, decoded: DecodedInput, admission: Admission | Non
     return f"{text}, but the plugin gang protects those that a job needs for its minimum."
 
 
-def leaving_victims(nominated: Sequence[Pod], pods: Iterable[Pod]) -> tuple[Victim, ...]:
+def leaving_victims(nominated: Sequence[Pod], decoded: DecodedInput) -> tuple[Victim, ...]:
     """Return the victims that have not yet left the nodes to which these pods are nominated."""
     priorities = {pod.nominated_node: pod.spec.priority for pod in nominated}
-    return by_workload(
+    victims = (
         pod
-        for pod in pods
+        for pod in decoded.pods
         if pod.is_terminating
         and not pod.is_finished
         and pod.spec.priority < priorities.get(pod.node_name, pod.spec.priority)
     )
+    return by_workload(victims, decoded.device_objects)
 
 
 def scheduler_of(pod: Pod) -> str:
@@ -54,10 +56,10 @@ def scheduler_of(pod: Pod) -> str:
     return name if name in OWN_PREEMPTION else "kube-scheduler"
 
 
-def by_workload(pods: Iterable[Pod]) -> tuple[Victim, ...]:
+def by_workload(pods: Iterable[Pod], dra: DraObjects) -> tuple[Victim, ...]:
     """Return the victims, those that lose most devices first."""
-    devices = defaultdict(list)
+    devices, demands = defaultdict(list), Demands(dra)
     for pod in pods:
-        devices[workload_name(pod)].append(accelerator_request(pod.spec)[1])
+        devices[workload_name(pod)].append(demands.of(pod).count)
     victims = (Victim(job=job, pods=len(each), devices=sum(each)) for job, each in devices.items())
     return tuple(sorted(victims, key=lambda victim: (-victim.devices, -victim.pods, victim.job)))

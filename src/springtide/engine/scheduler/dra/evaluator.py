@@ -140,6 +140,10 @@ class ClaimsEvaluator:
         )
         return replace(supply, shortfall=shortfall)
 
+    def count(self, pools: NodePools, usage: UsageOf) -> DeviceCount:
+        """Return how many devices a node has for the first request, and how many are free."""
+        return self._devices(pools, usage).first_count()
+
     def describe_shortfall(self, pools: NodePools, usage: UsageOf) -> str:
         """Say what a rejected node lacks. What it would also lack if unused comes first."""
         if self._is_lasting(pools):

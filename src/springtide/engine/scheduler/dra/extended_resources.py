@@ -5,16 +5,26 @@ container. An init container gets a request only for devices beyond those of the
 containers.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Iterator, Mapping
 from functools import lru_cache
-from typing import Final
+from typing import Final, NamedTuple
 
 from springtide.base.resource_names import IMPLICIT_PREFIX, is_extended_resource
+from springtide.model.node import Node
 from springtide.model.pod import Container, PodSpec
 from springtide.model.resource_claims import ClaimDeviceRequest, ExactRequest
 from springtide.model.resource_slices import DeviceClass
+from springtide.model.resources import amounts
 
 SPEC_CACHE_ENTRIES: Final = 4096
+
+
+class RequestUse(NamedTuple):
+    """A container gets the devices of a request of the implicit claim, for one of its resources."""
+
+    container: str
+    resource: str
+    request: ClaimDeviceRequest
 
 
 def classes_by_resource(classes: Iterable[DeviceClass]) -> Mapping[str, DeviceClass]:
@@ -43,46 +53,61 @@ def extended_names(spec: PodSpec) -> frozenset[str]:
     )
 
 
+def backed_classes(
+    spec: PodSpec, node: Node, classes: Mapping[str, DeviceClass]
+) -> Mapping[str, DeviceClass]:
+    """Return the classes that serve a pod on a node, of those that `classes_by_resource` gives."""
+    names = extended_names(spec).intersection(classes)
+    advertised = amounts(node.allocatable) if names else {}
+    return {name: classes[name] for name in names if not advertised.get(name)}
+
+
 def extended_requests(
     spec: PodSpec, classes: Mapping[str, DeviceClass]
 ) -> tuple[ExactRequest, ...]:
-    """Return the requests for the resources of these names, in the order of the containers."""
+    """Return the requests for the resources of these names, in the order of their own names."""
+    requests = {use.request.name: use.request for use in request_uses(spec, classes)}
+    return tuple(ExactRequest(requests[name]) for name in sorted(requests))
+
+
+def request_uses(spec: PodSpec, classes: Mapping[str, DeviceClass]) -> Iterator[RequestUse]:
+    """Yield which container gets the devices of which request."""
+    for resource in sorted(classes):
+        yield from _uses_of(spec, resource, classes[resource].name)
+
+
+def _uses_of(spec: PodSpec, resource: str, class_name: str) -> Iterator[RequestUse]:
     containers = (*spec.init_containers, *spec.containers)
-    ordinals: dict[int, int] = {}
-    requests: list[tuple[int, ExactRequest]] = []
-    for name in sorted(classes):
-        for index, count in enumerate(_counts(spec, name)):
-            if count:
-                ordinal = ordinals[index] = ordinals.get(index, -1) + 1
-                request = ClaimDeviceRequest(
-                    name=f"container-{index}-request-{ordinal}",
-                    class_name=classes[name].name,
-                    count=count,
-                )
-                requests.append((index, ExactRequest(request)))
-    assert len(ordinals) <= len(containers)
-    requests.sort(key=lambda pair: pair[0])
-    return tuple(request for _, request in requests)
 
+    def request_for(index: int, count: int) -> ClaimDeviceRequest:
+        position = sorted(dict(containers[index].requests)).index(resource)
+        name = f"container-{index}-request-{position}"
+        return ClaimDeviceRequest(name=name, class_name=class_name, count=count)
 
-def _counts(spec: PodSpec, name: str) -> list[int]:
-    """Return how many devices each container adds; init containers first."""
-    init = [_requested(container, name) for container in spec.init_containers]
-    main = [_requested(container, name) for container in spec.containers]
-    running = sum(main) + sum(
-        count
-        for container, count in zip(spec.init_containers, init, strict=True)
-        if container.is_sidecar
-    )
-    sidecars = 0
-    for index, container in enumerate(spec.init_containers):
-        if container.is_sidecar:
-            sidecars += init[index]
+    lasting: dict[int, ClaimDeviceRequest] = {}
+    lacking: dict[int, int] = {}
+    for index, container in enumerate(containers):
+        if not (count := _requested(container, resource)):
             continue
-        surplus = max(0, init[index] + sidecars - running)
-        init[index] = surplus
-        running += surplus
-    return init + main
+        if container.is_sidecar or index >= len(spec.init_containers):
+            lasting[index] = request_for(index, count)
+            yield RequestUse(container.name, resource, lasting[index])
+        else:
+            lacking[index] = count
+
+    # An init container borrows the devices of the containers that start after it.
+    borrowed: dict[int, list[ClaimDeviceRequest]] = {index: [] for index in lacking}
+    for index, own in borrowed.items():
+        for later, request in lasting.items():
+            if later > index and lacking[index] > 0:
+                own.append(request)
+                lacking[index] -= request.count
+    # Init containers run in turn, so one more request is enough for all that they still lack.
+    for index, own in borrowed.items():
+        if lacking[index] > 0:
+            neediest = max(lacking, key=lacking.__getitem__)
+            own.append(request_for(neediest, lacking[neediest]))
+        yield from (RequestUse(containers[index].name, resource, request) for request in own)
 
 
 def _requested(container: Container, name: str) -> int:

@@ -5,14 +5,17 @@ is used instead.
 """
 
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from functools import lru_cache
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.model.device_requests import class_resource, may_count_devices
 from springtide.model.pod import EXTENDED_CLAIM, Pod, PodClaim
 from springtide.model.resource_claims import (
     ALL,
+    EXACT_COUNT,
     NO_CONTENT,
     ClaimAllocation,
     ClaimContent,
@@ -72,6 +75,59 @@ def first_choices(claims: Iterable[ResolvedClaim]) -> Iterable[ClaimDeviceReques
             )
 
 
+def known_claims(pod: Pod, objects: DraObjects) -> tuple[ResolvedClaim, ...]:
+    """Return what a pod asks for, even if it could not be scheduled now.
+
+    Kubernetes deletes the generated claims of a pod that has ended, so their templates stand in.
+    A claim has its `allocation` only if that decides how many devices it has.
+    """
+    claims = []
+    for reference in pod.spec.device_claims:
+        name = reference.claim or dict(pod.made_claims).get(reference.name)
+        key = f"{pod.namespace}/{name}"
+        if claim := objects.claims.get(key):
+            claims.append(
+                ResolvedClaim(
+                    key=key if reference.claim else "",
+                    content=claim.content,
+                    allocation=None if _has_fixed_counts(claim.content) else claim.allocation,
+                )
+            )
+        elif name != "" and (
+            item := objects.templates.get(f"{pod.namespace}/{reference.template}")
+        ):
+            claims.append(ResolvedClaim(content=item.content))
+    return tuple(claims)
+
+
+def claimed_requests(claims: Iterable[ResolvedClaim]) -> Iterator[ClaimDeviceRequest]:
+    """Yield the requests that take devices: as they were allocated, or else the first choices."""
+    for claim in claims:
+        if claim.allocation is None or _has_fixed_counts(claim.content):
+            requests = first_choices((claim,))
+        else:
+            requests = _allocated_requests(claim.content, claim.allocation)
+        yield from (request for request in requests if not request.admin_access)
+
+
+@lru_cache(maxsize=1024)
+def _has_fixed_counts(content: ClaimContent) -> bool:
+    return all(isinstance(e, ExactRequest) and e.request.mode != ALL for e in content.requests)
+
+
+def _allocated_requests(
+    content: ClaimContent, allocation: ClaimAllocation
+) -> Iterator[ClaimDeviceRequest]:
+    counts = Counter(device.request for device in allocation.devices)
+    for entry in content.requests:
+        if isinstance(entry, ExactRequest):
+            options = {entry.request.name: entry.request}
+        else:
+            options = {f"{entry.name}/{option.name}": option for option in entry.alternatives}
+        for name in options.keys() & counts.keys():
+            yield replace(options[name], mode=EXACT_COUNT, count=counts[name])
+
+
 def has_alternatives(resolved: ResolvedClaims | None) -> bool:
     """Return whether a request has a `firstAvailable` list, by which nodes are scored."""
     entries = (
@@ -96,12 +152,12 @@ def claim_keys(pod: Pod) -> list[str]:
 
 
 def _accelerators(claims: Iterable[ResolvedClaim], objects: DraObjects) -> AmountList:
-    """Admin access takes no device, and a request for all of a node's devices has no count."""
+    """A request for all of a node's devices has no count until it is allocated."""
     amounts = Counter[str]()
-    for request in first_choices(claims):
+    for request in claimed_requests(claims):
         name = request.class_name
         resource = class_resource(objects.classes.get(name) or DeviceClass(name=name))
-        if may_count_devices(resource) and not request.admin_access and request.mode != ALL:
+        if may_count_devices(resource) and request.mode != ALL:
             amounts[resource] += request.count
     return tuple(amounts.items())
 

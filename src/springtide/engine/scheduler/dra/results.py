@@ -54,6 +54,15 @@ def node_name_term(node: str) -> NodeSelectorTerm:
     return NodeSelectorTerm(fields=(requirement,))
 
 
+def pinned_node(allocation: ClaimAllocation) -> str:
+    """Return the only node that can use an allocation, or '' if others may too."""
+    match allocation.terms:
+        case (NodeSelectorTerm(fields=(NodeSelectorRequirement(operator="In", values=(node,)),)),):
+            return node
+        case _:
+            return ""
+
+
 def _use(chosen: ChosenDevice) -> ClaimedDevice:
     driver, pool, device = chosen.candidate.id
     return ClaimedDevice(

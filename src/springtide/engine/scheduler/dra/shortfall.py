@@ -125,6 +125,12 @@ class NodeDevices:
                 counts[resource] = DeviceCount(allocatable=size, free=sizes[Condition.ROOM])
         return counts
 
+    def first_count(self) -> DeviceCount:
+        """Count the devices for the first request, of whatever kind they are."""
+        need = next(self._requests())[0]
+        sizes = {condition: len(passing) for condition, passing, _ in self._sift(need)}
+        return DeviceCount(allocatable=sizes[Condition.CAPACITY], free=sizes[Condition.ROOM])
+
     def overlap(self) -> bool:
         return any(item.device.consumes for item in self._devices)
 

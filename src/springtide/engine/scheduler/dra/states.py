@@ -13,7 +13,7 @@ from springtide.engine.scheduler.dra.evaluator import ClaimsEvaluator, ClaimsRes
 from springtide.engine.scheduler.dra.pool_index import NodePools, PoolIndex
 from springtide.engine.scheduler.dra.results import claim_allocations
 from springtide.model.claim_usage import ClaimUsage, DevicePoolUsage, merge_pool_usage
-from springtide.model.columns import Interner, Rows
+from springtide.model.columns import Int64, Interner, Rows
 from springtide.model.ledger import Ledger
 from springtide.model.resource_slices import PoolName
 
@@ -21,6 +21,7 @@ STATES_MAX: Final = 1 << 15
 NO_ROOM: Final = -1
 """Stands for the next state if the claims cannot be allocated."""
 _UNKNOWN: Final = -2
+_NO_COUNTS: Final[Int64] = np.zeros((2, 0), np.int64)
 
 AttributeNames: TypeAlias = frozenset[str] | None
 """The attributes that claims read; None means all."""
@@ -42,6 +43,7 @@ class DeviceStates:
         self._evaluators: Interner[ClaimsEvaluator | None] = Interner((None,))
         self._next: Rows = np.zeros((0, 0), np.intp)
         self._supplies: dict[tuple[ClaimsEvaluator, int], DeviceSupply] = {}
+        self._counts: dict[ClaimsEvaluator, Int64] = {}
         self.searches = 0
         """How often the next state was not known."""
 
@@ -76,6 +78,16 @@ class DeviceStates:
             pools, usage = self._examples[state]
             self._supplies[evaluator, state] = evaluator.supply(pools, usage.__getitem__)
         return self._supplies[evaluator, state]
+
+    def counts(self, evaluator: ClaimsEvaluator, states: Rows) -> Int64:
+        """Return two rows with the evaluator's `count` in each state: allocatable, and free."""
+        counts = self._counts.get(evaluator, _NO_COUNTS)
+        if counts.shape[1] < len(self._examples):
+            counts = self._counts[evaluator] = _grown(counts, (2, 2 * len(self._examples)))
+        for state in set(states[counts[0].take(states) == _UNKNOWN].tolist()):
+            pools, usage = self._examples[state]
+            counts[:, state] = evaluator.count(pools, usage.__getitem__)
+        return counts.take(states, axis=1)
 
     def demand(self, evaluator: ClaimsEvaluator) -> int:
         """Return the number by which `after` knows an evaluator's claims. No claims have 0."""

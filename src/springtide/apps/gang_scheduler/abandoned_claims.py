@@ -1,0 +1,105 @@
+"""Finds and undoes what was prepared for pods whose bind has failed, or whose leader has ended.
+
+If a gang no longer fits, its devices are freed at once, and its selected nodes after `bind-timeout`.
+An implicit claim is always deleted, as by kube-scheduler, because its requests depend on the node.
+"""
+
+from collections.abc import Container, Iterable
+from typing import Final
+
+from springtide.apps.gang_scheduler.claim_writer import (
+    ClaimWriter,
+    PreBindError,
+    implicit_claim_key,
+)
+from springtide.apps.gang_scheduler.context import GangContext
+from springtide.engine.scheduler.dra.pod_claims import claim_keys
+from springtide.engine.scheduler.framework.volume_claims import held_claims
+from springtide.model.pod import Pod
+from springtide.model.storage import VolumeClaim
+
+DELETION_S_MAX: Final = 5.0
+"""For so long, no cycle runs while an implicit claim is being deleted."""
+
+
+class AbandonedClaims:
+    """`binding` has the uids of the planned pods, and `writing` those whose claims are being written."""
+
+    def __init__(self, context: GangContext, binding: Container[str], writing: set[str]) -> None:
+        self._writing = writing
+        self._context = context
+        self._binding = binding
+        self._writer = ClaimWriter(context)
+        self._selected_s: dict[str, float] = {}
+        self._found_s: dict[str, float] = {}
+
+    @property
+    def delays_cycle(self) -> bool:
+        """Return whether to wait for a deletion. A pod would evict for the devices of its own claim."""
+        now_s = self._context.clock.monotonic_s()
+        return any(now_s < found_s + DELETION_S_MAX for found_s in self._found_s.values())
+
+    def find_implicit(self) -> list[Pod]:
+        """Return the pods that have an implicit claim, although they are not being bound."""
+        cache, now_s = self._context.informers.cache, self._context.clock.monotonic_s()
+        claims, before, self._found_s = cache.objects.device_objects.claims, self._found_s, {}
+        if not claims:
+            return []
+        pods = []
+        for pod in cache.unbound.values():
+            is_ours = pod.spec.scheduler_name == self._context.settings.scheduler_name
+            claim = claims.get(implicit_claim_key(pod))
+            if is_ours and claim and pod.uid not in self._binding:
+                self._found_s[claim.uid] = before.get(claim.uid, now_s)
+                pods.append(pod)
+        return pods
+
+    def find(self, waiting: Iterable[Pod]) -> list[Pod]:
+        """Return the pods that hold devices, or whose provisioning has outlasted the timeout."""
+        objects, now_s = self._context.informers.cache.objects, self._context.clock.monotonic_s()
+        before, self._selected_s = self._selected_s, {}
+        pods = []
+        for pod in waiting:
+            if not (pod.spec.volumes or pod.spec.device_claims) or pod.uid in self._binding:
+                continue
+            for claim in self._provisioning(pod):
+                self._selected_s[claim.uid] = before.get(claim.uid, now_s)
+            claims = filter(None, map(objects.device_objects.claims.get, claim_keys(pod)))
+            if self._overdue(pod) or any(pod.uid in claim.reserved_for for claim in claims):
+                pods.append(pod)
+        return pods
+
+    async def release(self, pod: Pod) -> None:
+        """Release a pod's claims, unless it has been planned or bound since."""
+        if pod.uid in self._binding or pod.uid in self._writing:
+            return
+        self._writing.add(pod.uid)
+        try:
+            if await self._writer.is_unbound(pod):
+                for key in claim_keys(pod):
+                    await self._writer.release_claim(key, {pod.uid})
+                if (
+                    implicit_claim_key(pod)
+                    in self._context.informers.cache.objects.device_objects.claims
+                ):
+                    await self._writer.delete_implicit_claim(pod)
+                for claim in self._overdue(pod):
+                    await self._writer.select_node(claim, None)
+        except PreBindError as error:
+            self._context.report_error("release", error)
+        finally:
+            self._writing.remove(pod.uid)
+
+    def _provisioning(self, pod: Pod) -> list[VolumeClaim]:
+        stored = self._context.informers.cache.objects.storage.claims
+        claims = filter(None, map(stored.get, held_claims(pod)))
+        return [claim for claim in claims if claim.selected_node and not claim.volume]
+
+    def _overdue(self, pod: Pod) -> list[VolumeClaim]:
+        now_s = self._context.clock.monotonic_s()
+        timeout_s = self._context.settings.config.bind_timeout_s
+        return [
+            claim
+            for claim in self._provisioning(pod)
+            if 0 < timeout_s <= now_s - self._selected_s.get(claim.uid, now_s)
+        ]
