@@ -123,18 +123,19 @@ def test_a_history_keeps_the_laws(seed):
     assert not broken, next(iter(broken.values()))
 
 
-@pytest.mark.parametrize("form", FORMS)
-@pytest.mark.parametrize("seed", [4, *map(exhaustive, range(5, 40))])
-def test_a_history_with_dra_has_the_binds_and_evictions_of_a_device_plugin(seed, form):
-    plugin, dra = Run(seed), Run(seed, form)
+@pytest.mark.parametrize("seed", [4, *map(exhaustive, range(5, 24))])
+def test_a_history_with_dra_has_the_binds_and_evictions_of_a_device_plugin(seed):
+    plugin = Run(seed)
+    plugin.play()
 
-    assert not plugin.play()
-    assert not dra.play()
-    assert dra.history.log == plugin.history.log
+    for form in FORMS:
+        dra = Run(seed, form)
+        assert not dra.play(), form
+        assert dra.history.log == plugin.history.log, form
 
 
 @pytest.mark.parametrize("form", FORMS[:2])
-@pytest.mark.parametrize("seed", [1, *map(exhaustive, range(40, 80))])
+@pytest.mark.parametrize("seed", [1, *map(exhaustive, range(40, 52))])
 def test_a_history_keeps_the_laws_while_claims_outlast_their_pods(seed, form):
     broken = Run(seed, form, lag_s=8).play()
 

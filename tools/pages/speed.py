@@ -31,6 +31,7 @@ SECTIONS = {
         "families": "Device families",
         "simulation_calls": "Simulation service",
         "npu": "A cycle of the gang scheduler",
+        "gang_twins": "A cycle with devices from DRA",
         "gang_live": "Gang scheduler on a real API server",
     },
     "Stateful replicas": {

@@ -483,6 +483,8 @@ def _tally(
     tallies: dict[int, dict[ItemT, int]], row: int, items: Sequence[ItemT], sign: int
 ) -> None:
     """Add `sign` to each item's count on a row, deleting empty entries."""
+    if not items:
+        return
     used = Counter(tallies.pop(row, {}))
     for item in items:
         used[item] += sign

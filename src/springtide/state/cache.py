@@ -5,8 +5,8 @@ no work for bound pods that have not changed. The cache does no I/O; `informers`
 """
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import ExitStack, contextmanager, nullcontext
+from collections.abc import Collection, Container, Iterable, Iterator, Mapping, Sequence
+from contextlib import ExitStack, contextmanager
 from typing import Final
 
 import msgspec
@@ -18,6 +18,7 @@ from springtide.engine.devices.stock_plugins import hami_plugin_family
 from springtide.engine.placement.classes import bound_holding
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
+from springtide.engine.scheduler.dra.pool_index import PoolIndex
 from springtide.engine.scheduler.framework.default_selector import DefaultSelectors
 from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
 from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
@@ -90,6 +91,7 @@ class ClusterCache:
         self._priorities: Counter[int] = Counter()
         self._constrained_specs: Counter[PodSpec] = Counter()
         self._label_keys: frozenset[str] | None = None
+        self._pools = PoolIndex()
         self._reset_ledger()
 
     def pods_on(self, node: str) -> Collection[Pod]:
@@ -262,14 +264,14 @@ class ClusterCache:
 
             try:
                 builder = StateBuilder(
-                    described, self._policies, self._own_scheduler or GANG_SCHEDULER
+                    described, self._policies, self._own_scheduler or GANG_SCHEDULER, self._pools
                 )
                 spread = builder.frameworks.default_spread_schedulers
                 state = builder.build(
                     self._snapshot(groups, spread, builder.device_models), connect
                 )
                 overlay = Overlay(self._ledger)
-                with overlay.trial() if decoded.kueue else nullcontext():
+                with overlay.trial():
                     yield with_assigned_capacity(decoded, state, overlay)
             except Exception:
                 self._reset_ledger()  # The caller may have left hypothetical changes in it.
@@ -381,13 +383,19 @@ class ClusterCache:
         claims = self.objects.device_objects.claims
         if claims is self._claims.claims or claims == self._claims.claims:
             return False
+        before = self._claims.claims
         self._claims: StoredClaims = StoredClaims(claims)
+        changed = {key for key in claims if claims[key] is not before.get(key)}
+        changed.update(before.keys() - claims.keys())
+        users = {uid for key in changed & claims.keys() for uid in claims[key].reserved_for}
         # A claim's old allocation must be gone before its new one is held.
         self._ledger.keep_claims({})
         for node, pods in self._pods_by_node.items():
             for pod in pods.values():
                 holding = self._ledger.holdings.get(pod.uid)
-                if holding is not None and holding.device_claims != self._claims.of(pod):
+                if holding is None or not _may_differ(pod, holding, changed, users):
+                    continue
+                if holding.device_claims != self._claims.of(pod):
                     self._release(pod)
                     self._touched.add(node)
         return True
@@ -472,6 +480,15 @@ class ClusterCache:
             charges=charges_of(pod, self.families, quotas=self._ledger.quotas),
             device_claims=self._claims.of(pod),
         )
+
+
+def _may_differ(pod: Pod, holding: Holding, changed: Container[str], users: Container[str]) -> bool:
+    """Return False if a pod holds all its claims, and none is among those that have changed."""
+    if pod.uid in users or len(holding.device_claims) < len(pod.spec.device_claims):
+        return True
+    if len(holding.device_claims) < len(pod.made_claims):
+        return True
+    return any(claim.key in changed for claim in holding.device_claims)
 
 
 def _family_inputs(objects: DecodedInput) -> object:

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import ExitStack, contextmanager
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -13,6 +13,7 @@ from springtide.engine.devices.order import has_token
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.policy import PolicyTable
 from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scaleup.held_room import hold_devices
 from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -46,6 +47,9 @@ ConnectExtenders = Callable[
     [DecodedInput, ClusterSnapshot, Mapping[str, DeviceFamily]], ExtenderClients
 ]
 """Returns the extender clients for a snapshot. Its provider closes them."""
+
+if TYPE_CHECKING:
+    from springtide.engine.scheduler.dra.pool_index import PoolIndex
 
 _DEFAULT_POLICIES: Final = PlacementPolicies()
 
@@ -112,13 +116,17 @@ class StateBuilder:
         decoded: DecodedInput,
         policies: PlacementPolicies,
         gang_scheduler: str = GANG_SCHEDULER,
+        pools: "PoolIndex | None" = None,
     ) -> None:
         self._decoded = decoded
         self._policies = policies
         self._gang_scheduler = gang_scheduler
         self._selectors = CelEvaluator()
         claim_objects = ClaimObjects(
-            storage=decoded.storage, devices=decoded.device_objects, selectors=self._selectors
+            storage=decoded.storage,
+            devices=decoded.device_objects,
+            selectors=self._selectors,
+            pools=pools,
         )
         self.families = families_of(decoded, policies)
         self.frameworks = build_schedulers(decoded.scheduler, self.families, claim_objects)
@@ -207,7 +215,9 @@ class StateBuilder:
 def with_assigned_capacity(
     decoded: DecodedInput, state: ClusterState, overlay: Overlay
 ) -> ClusterState:
-    """Hold the nodes that Kueue has assigned to pods that are not there yet."""
+    """Hold what Kueue or the gang scheduler has assigned to pods that are not there yet."""
+    if decoded.device_objects.slices:
+        hold_devices((pod for pod, _ in state.snapshot.blocked), state.tables, overlay)
     if decoded.kueue is None or not any(
         item.topology_assignment
         for workload in decoded.kueue.workloads

@@ -1,8 +1,8 @@
 """Informers that feed a `ClusterCache`.
 
-Events are buffered until `flush`, so the cache does not change while a thread plans on it. Nodes, pods
-and MindCluster's reports are applied one by one. The other kinds are decoded again, one API group at
-a time, when one of their objects has changed.
+Events are buffered until `flush`, so the cache does not change while a thread plans on it. Nodes, pods,
+ResourceClaims, ResourceSlices and MindCluster's reports are decoded one by one. The other kinds are
+decoded again, one API group at a time, when one of their objects has changed.
 
 A kind is stale from an error until its watch reconnects or its relist completes.
 """
@@ -53,7 +53,13 @@ from springtide.wire.k8s.api_resources import (
 from springtide.wire.k8s.config_maps import decode_config_map
 from springtide.wire.k8s.controllers.gangs import GANG_KINDS, WorkloadGangs, decode_gangs
 from springtide.wire.k8s.decode_cache import DecodeCache
-from springtide.wire.k8s.decoders import decode_node, decode_pod, node_of_device_pod
+from springtide.wire.k8s.decoders import (
+    decode_claim,
+    decode_node,
+    decode_pod,
+    decode_slice,
+    node_of_device_pod,
+)
 from springtide.wire.k8s.kinds import CUSTOM_KINDS
 from springtide.wire.k8s.pool_kinds import POOL_KINDS
 from springtide.wire.k8s.replacements import decode_job_policy
@@ -69,6 +75,13 @@ _UNMERGED: Final = frozenset(
 _EMPTY: Final = DecodedInput()
 _DEFAULT_POLICIES: Final = PlacementPolicies()
 _DECODES_PER_CACHE: Final = 200_000
+_READERS: Final[Mapping[str, Callable[..., object]]] = {
+    "Node": decode_node,
+    "Pod": decode_pod,
+    "ResourceClaim": decode_claim,
+    "ResourceSlice": decode_slice,
+}
+_DRA_SECTION: Final = "resource.k8s.io"
 
 
 class _Unreadable(msgspec.Struct, frozen=True):
@@ -150,6 +163,7 @@ class ClusterInformers:
         self._decoded: dict[str, DecodedInput] = {}
         self._decode_cache, self._decodes = DecodeCache(with_preferences=with_preferences), 0
         self._reports: dict[str, ConfigMap] = {}
+        self._devices: dict[str, Mapping[str, Any]] = {"ResourceClaim": {}, "ResourceSlice": {}}
         self._device_config: Mapping[str, object] | None = None
         self._warn_of_ignored_keys()
 
@@ -194,6 +208,8 @@ class ClusterInformers:
                 self._apply_reports(buffer)
             elif buffer and resource in self._gang_workloads:
                 self._apply_workloads(resource, buffer)
+            elif buffer and resource.kind in self._devices:
+                self._apply_devices(resource.kind, buffer)
             elif resource == JOBS:
                 for key, entry in buffer.items():
                     self.cache.set_job(key, entry and entry[0])
@@ -236,7 +252,24 @@ class ClusterInformers:
             elif is_health_config_map(entry[0].namespace, entry[0].name):
                 self._reports[key] = entry[0]
         self._decoded["reports"] = DecodedInput(config_maps=tuple(self._reports.values()))
-        self.cache.set_objects(_merge([self._files, *self._decoded.values()]))
+        self._publish(self._decoded)
+
+    def _apply_devices(self, kind: str, buffer: Mapping[str, Any]) -> None:
+        # The cache tells by the identity of a mapping whether its records have changed.
+        records = self._devices[kind] = dict(self._devices[kind])
+        for key, entry in buffer.items():
+            if entry is None:
+                records.pop(key, None)
+            else:
+                records[key] = entry[0]
+        self._publish(self._decoded)
+
+    def _publish(self, decoded: Mapping[str, DecodedInput]) -> None:
+        section = decoded.get(_DRA_SECTION, _EMPTY)
+        claims, slices = self._devices["ResourceClaim"], self._devices["ResourceSlice"]
+        devices = replace(section.device_objects, claims=claims, slices=slices)
+        parts = {**decoded, _DRA_SECTION: replace(section, device_objects=devices)}
+        self.cache.set_objects(_merge([self._files, *parts.values()]))
 
     def _apply_workloads(self, resource: ApiResource, buffer: Mapping[str, Any]) -> None:
         for name, entry in buffer.items():
@@ -258,7 +291,7 @@ class ClusterInformers:
                 # A part of Kueue's objects would show more free quota than there is.
                 section_input = replace(section_input, kueue=None)
             decoded = self._decoded | {section: section_input}
-            self.cache.set_objects(_merge([self._files, *decoded.values()]))
+            self._publish(decoded)
         except SpringtideError as error:
             self._mark_unreadable(section, str(error))
             return
@@ -286,7 +319,7 @@ class ClusterInformers:
             self._unreadable[name] = reason
 
     async def _watch(self, resource: ApiResource) -> Never:
-        reader = {NODES: decode_node, PODS: decode_pod}.get(resource)
+        reader = _READERS.get(resource.kind)
         convert = partial(self._decode, reader) if reader else partial(_as_document, resource)
         if resource.selector in MINDCLUSTER_SELECTORS:
             convert = partial(self._decode, lambda data, _: decode_config_map(data))

@@ -108,10 +108,10 @@ class NodeHolds:
         left_out = [pod for pod in needed if pod.uid in unmet]
         with overlay.trial():
             short = fill_nodes(left_out, state.tables, overlay, state.classifier).unplaced
-        hold_room(left_out, overlay)
+        hold_room(left_out, state.tables, overlay)
         needed = [pod for pod in needed if pod.uid not in unmet]
         filled = fill_nodes(needed, state.tables, overlay, state.classifier)
-        hold_room(filled.unplaced, overlay)
+        hold_room(filled.unplaced, state.tables, overlay)
         self.unplaced = (*filled.unplaced, *short)
         self.placed = len(needed) - len(filled.unplaced)
         if spare := list(filter(is_spare, evaluated)):

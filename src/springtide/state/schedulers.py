@@ -22,6 +22,7 @@ from springtide.model.storage import StorageObjects
 from springtide.wire.configurations import SCHEDULER_KIND, LoadedSchedulerConfig
 
 if TYPE_CHECKING:
+    from springtide.engine.scheduler.dra.pool_index import PoolIndex
     from springtide.engine.scheduler.dra.selectors import DeviceSelectors
     from springtide.engine.scheduler.scoring.config import ScoringConfig
 
@@ -37,10 +38,11 @@ class ClaimObjects(msgspec.Struct, frozen=True, kw_only=True):
     storage: StorageObjects
     devices: DraObjects
     selectors: "DeviceSelectors"
+    pools: "PoolIndex | None" = None
 
     def framework(self, config: FrameworkConfig) -> Framework:
         """Build a profile's framework over these objects."""
-        return Framework(config, self.storage, self.devices, self.selectors)
+        return Framework(config, self.storage, self.devices, self.selectors, self.pools)
 
 
 class SchedulerFrameworks(msgspec.Struct, frozen=True, kw_only=True):

@@ -15,6 +15,7 @@ import yaml
 from tests.e2e.support.bulk import NODE_GRACE_S, metrics
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import control_plane
+from tests.e2e.support.guide_peak import GuidePeak, Supply, nodes_of
 from tests.e2e.support.npu_cluster import EXAMPLE, PODS
 from tests.e2e.support.volcano_cluster import BATCH_JOBS, GPU, PARTIAL_GANG_S, USERS, VolcanoCluster
 from tests.support.harness.polling import consistently, eventually
@@ -25,6 +26,7 @@ QUEUE = "scheduling.volcano.sh/queue-name"
 FAULTS = "/api/v1/namespaces/volcano-system/configmaps/vcjob-fault-npu-cm"
 TIMED_STARTS = 'springtide_gang_time_to_run_seconds_count{workload="training"}'
 JOB_NUMBERS = count()
+GPU_NODES = ("g0", "g1", "g2")
 
 
 @pytest.fixture(scope="module", params=["volcano", "run"])
@@ -35,7 +37,7 @@ def shared_cluster(request, programs, tmp_path_factory):
         control_plane(programs, folder, options) as plane,
         VolcanoCluster(plane, request.param, folder).kubelets() as cluster,
     ):
-        cluster.add_gpu_nodes("g0", "g1")
+        cluster.add_gpu_nodes(*GPU_NODES)
         cluster.start_programs()
         yield cluster
 
@@ -168,6 +170,7 @@ def example_job(cluster, name):
 
 
 def test_the_job_of_the_example_is_evicted_whole_and_resumes(cluster, plane, job):
+    cluster.use_nodes(*GPU_NODES[:2])
     plane.create(BATCH_JOBS, example_job(cluster, job))
     home = cluster.wait(job, 2)
     assert "group-min-member" not in cluster.report("doctor")
@@ -269,3 +272,38 @@ def test_the_reports_name_the_deployment_for_which_a_job_was_evicted(cluster, jo
     answer = cluster.report("why", f"vcjob/{job}")
     assert "It was evicted for Deployment default/chat." in answer
     assert "return-hold waits for it until" in answer
+
+
+@pytest.mark.parametrize("shared_cluster", ["volcano"], indirect=True)
+def test_behind_volcano_ranks_with_claims_return_but_are_not_evicted(cluster, plane):
+    cluster.use_nodes(*GPU_NODES[1:])
+    with GuidePeak(cluster, GPU_NODES, Supply.CLAIMS, "volcano") as peak:
+        peak.train()
+        before = peak.wait_for_ranks()
+        cluster.use_nodes(*GPU_NODES)
+        peak.serve()
+        cluster.wait("chat", 1)
+
+        peak.scale(2)
+
+        consistently(peak.ranks, before.__eq__, for_s=10)
+        assert "Volcano evicts nothing to free the devices" in cluster.report("doctor")
+
+        peak.scale(0)
+        eventually(lambda: cluster.pods("chat"), lambda pods: not pods)
+        plane.request("DELETE", PODS)
+
+        after = peak.wait_for_ranks()
+        assert nodes_of(after) == nodes_of(before)
+        assert not after.items() & before.items()
+
+
+@pytest.mark.parametrize("shared_cluster", ["volcano"], indirect=True)
+def test_volcano_starts_no_backed_pod_and_doctor_says_so(cluster):
+    cluster.use_nodes(*GPU_NODES)
+    with GuidePeak(cluster, GPU_NODES, Supply.BACKED, "volcano") as peak:
+        peak.train()
+        eventually(lambda: cluster.nodes_of("train"), [None, None].__eq__)
+
+        consistently(peak.ranks, lambda ranks: not ranks, for_s=10)
+        assert "Only the DeviceClass gpu.nvidia.com supplies" in cluster.report("doctor")

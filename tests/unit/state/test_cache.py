@@ -147,6 +147,44 @@ def test_claims_that_change_apart_from_their_pods_give_the_state_of_a_full_build
     assert fitting == {False, True}
 
 
+def test_slices_that_change_give_the_state_of_a_full_build():
+    rng, store = random.Random(0), ObjectStore()
+    group = "resource.k8s.io"
+    for name in "abc":
+        store.create(NODE_KIND, "", plain_node(name))
+    store.create((group, "deviceclasses"), "", dra.device_class())
+    selector = f"{dra.ATTRIBUTES}.productName == 'NVIDIA L4'"
+    template = dra.claim_template("two", 2, selector)
+    store.create((group, "resourceclaimtemplates"), "default", template)
+    store.create(POD_KIND, "default", dra.claiming_pod("waiting", "two"))
+    fitting = set()
+
+    def change():
+        name, product = rng.choice(["a", "b", "c", "all"]), rng.choice(["NVIDIA L4"] * 3 + ["T4"])
+        obj = dra.resource_slice(
+            name, [dra.gpu(name, n, product) for n in range(rng.choice([1, 2]))]
+        )
+        if name == "all":
+            obj["spec"] |= {"nodeName": "", "allNodes": True}
+        if ("", name) in store.objects[group, "resourceslices"]:
+            store.delete((group, "resourceslices"), "", name, {})
+        if rng.random() < 0.6:
+            store.create((group, "resourceslices"), "", obj)
+
+    async def scenario(informers):
+        for _ in range(60):
+            change()
+            await asyncio.sleep(1)
+            cache = informers.flush()
+            with cache.open(clock=virtual_time.LoopClock()) as state:
+                assert summary(state) == summary(build_cluster_state(cache.input()))
+                fitting.add(len(summary(state)[2]["default/waiting"]))
+
+    watch(MemoryCluster(store), scenario)
+
+    assert fitting == {0, 1, 2, 3}
+
+
 @pytest.mark.exhaustive
 def test_ledger_is_rebuilt_after_heavy_pod_churn():
     objects = decoded([hami_node("a-1", 1), running_pod("job"), running_pod("web")])

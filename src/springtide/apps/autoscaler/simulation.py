@@ -554,7 +554,8 @@ class Simulator:
         ]
         for pod, _ in hold_nominated(members, state.tables, overlay, state.classifier):
             del arriving[pod.uid]
-        hold_room((pod for pod in state.snapshot.pending if pod.uid not in arriving), overlay)
+        waiting = (pod for pod in state.snapshot.pending if pod.uid not in arriving)
+        hold_room(waiting, state.tables, overlay)
         unhinted = [pod for uid, pod in arriving.items() if uid not in self._hints.hints]
         unhinted += map(as_pending, by_falling_size(displaced, state.tables.framework.devices))
         placed = self._fill_needed_first(unhinted, state, overlay)

@@ -6,11 +6,11 @@ from typing import Final
 
 from springtide.apps.doctor.report import Finding
 from springtide.base.formatting import join_truncated
+from springtide.engine.placement.demand import Demands
 from springtide.engine.scheduler.dra.extended_resources import classes_by_resource, extended_names
 from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.contested_nodes import find_contests
-from springtide.state.gang_policies.demand import Demands
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.gang_policies.split_jobs import indexed_jobs, split_jobs
 from springtide.state.pod_owners import workload_name

@@ -10,6 +10,7 @@ from springtide.apps.gang.images import with_new_build
 from springtide.apps.gang.workloads import HOUR_S, PROFILE_ANNOTATION, START_S, unbound, uniform
 from springtide.base.clock import Rng
 from springtide.base.timestamps import format_timestamp
+from springtide.engine.placement.demand import Demands
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.model.gang_job import Job
 from springtide.model.node import Node
@@ -18,7 +19,6 @@ from springtide.model.resource_claims import DraObjects
 from springtide.model.resources import Amounts, amounts
 from springtide.policies.gang.multilevel import LEVELS_ANNOTATION
 from springtide.policies.gang.registry import POLICIES, policy_name
-from springtide.state.gang_policies.demand import Demands
 from springtide.wire.ascend.keys import POLICY_ANNOTATION
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION

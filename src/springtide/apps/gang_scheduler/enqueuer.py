@@ -7,11 +7,11 @@ from springtide.apps.gang_scheduler.controller import GangController
 from springtide.apps.gang_scheduler.owners import read_owner, scheduler_names
 from springtide.engine.gang_scheduler.enqueue import enqueue_problem
 from springtide.engine.gang_scheduler.queue_tree import QueueTree
+from springtide.engine.placement.demand import Demands
 from springtide.model.gang import GangApi, PodGroup
 from springtide.model.gang_job import DEFAULT_QUEUE
 from springtide.model.pod import Owner
 from springtide.model.resources import amounts
-from springtide.state.gang_policies.demand import Demands
 
 
 class Enqueuer:

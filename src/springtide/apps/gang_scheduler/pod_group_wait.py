@@ -9,7 +9,7 @@ from typing import Final
 
 from springtide.model.gang import VOLCANO_GENERATED_PREFIX, GangApi
 from springtide.model.gang_job import Job, Waiting, WaitReason
-from springtide.model.pod import Pod
+from springtide.model.pod import UNSCHEDULABLE, Pod
 from springtide.model.workload import HASH_LABEL
 from springtide.wire.ascend.keys import MINIMUM_ANNOTATION
 
@@ -17,6 +17,7 @@ PROBE_S: Final = 5.0
 """How long the first pods wait for a controller that has not been seen yet."""
 SETTLE_S: Final = 1.0
 """A ReplicaSet that has created no pod for this long is taken to have all of them."""
+_LATER_REASONS: Final = frozenset({UNSCHEDULABLE, *WaitReason} - {WaitReason.POD_GROUP})
 _SETTLING: Final = Waiting(WaitReason.NOT_ENOUGH_PODS, "the Deployment may still be creating pods")
 
 
@@ -50,7 +51,9 @@ class PodGroupWait:
         for job in jobs:
             # A pod without an owner gets a group of its own, which changes nothing.
             pods = [task.pod for task in job.pending if task.pod.owner and not task.pod.gang_links]
-            if pods and max(ages_s(pods)) < timeout_s:
+            # A new leader that waited again would give the room of a preemptor to other jobs.
+            has_waited = any(pod.scheduled_reason in _LATER_REASONS for pod in pods)
+            if pods and not has_waited and max(ages_s(pods)) < timeout_s:
                 waiting[job.key] = ungrouped
                 owners.add(pods[0].owner)
             elif pods and not self.is_served:

@@ -24,12 +24,12 @@ from springtide.apps.gang_scheduler.pod_group_wait import PROBE_S
 from springtide.edge.cluster import ClusterError, MetadataPatch
 from springtide.engine.devices.rejections import NEEDS_HAMI
 from springtide.engine.gang_scheduler.fair_share import SHORTAGES
+from springtide.engine.placement.demand import NPU_RESOURCE, accelerator_request
 from springtide.model.accelerators import accelerator_family
 from springtide.model.gang_job import EvictionReason, Job, Task, WaitReason
 from springtide.model.npu import CHIP_RESOURCES
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_policies.demand import NPU_RESOURCE, accelerator_request
 from springtide.wire.ascend.keys import IN_PLACE_ANNOTATION, ORDER_ANNOTATION, REAL_CHIPS_ANNOTATION
 from springtide.wire.volcano import (
     PERMIT,

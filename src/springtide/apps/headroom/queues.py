@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from springtide.apps.headroom.compose import HeadroomResult
 from springtide.apps.headroom.queries import HeadroomQuery
 from springtide.apps.headroom.report import QueueRoom
+from springtide.engine.placement.demand import accelerator_request
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import accelerator_family
 from springtide.model.admission import PodSetUpdate, QueueName, QueueQuota
 from springtide.model.rejection import Rejection
-from springtide.state.gang_policies.demand import accelerator_request
 from springtide.state.queues.admission import AdmittedState, describe_hold, updated_pod
 from springtide.state.queues.quotas import QueueQuotas
 from springtide.state.reporting.sections import GangPlaces

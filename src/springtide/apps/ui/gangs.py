@@ -12,12 +12,12 @@ from msgspec.structs import replace
 from springtide.apps.gang.plan import plan_gangs
 from springtide.apps.gang.report import GangPlanReport
 from springtide.apps.ui.under_way_evictions import awaited_home
+from springtide.engine.placement.demand import NPU_RESOURCE, accelerator_request
 from springtide.model.gang import PodGroup
 from springtide.model.gang_job import NO_RANK, GangInput, Job, Task, split_eviction
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState, build_cluster_state
 from springtide.state.gang_evictions import published_entries
-from springtide.state.gang_policies.demand import NPU_RESOURCE, accelerator_request
 from springtide.state.gang_policies.gang_input import GangInputBuilder, build_gang_input
 from springtide.state.preemption import OWN_PREEMPTION
 from springtide.state.registry import PlacementPolicies

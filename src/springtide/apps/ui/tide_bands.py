@@ -9,11 +9,11 @@ from msgspec.structs import replace
 
 from springtide.apps.usage.accounts import NodeAccount
 from springtide.apps.usage.report import CardState
+from springtide.engine.placement.demand import Demands
 from springtide.model.capacity_request import consumed_request
 from springtide.model.pod import Pod
 from springtide.state.capacity.bookings import booked_requests, with_virtual_pods
 from springtide.state.gang_evictions import held_homes
-from springtide.state.gang_policies.demand import Demands
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.table import TABLE
 

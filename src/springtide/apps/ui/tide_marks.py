@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from springtide.apps.ui.tide_bands import NodeBands
 from springtide.base.timestamps import parse_timestamp
+from springtide.engine.placement.demand import template_count
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_evictions import published_entries
-from springtide.state.gang_policies.demand import template_count
 from springtide.state.pod_owners import workload_name
 from springtide.wire.documents import DecodedInput
 

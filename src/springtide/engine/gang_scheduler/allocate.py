@@ -161,7 +161,8 @@ def _returning_first(session: Session, jobs: Sequence[Job]) -> list[Job]:
 
     def is_displaced(index: int) -> bool:
         job = jobs[index]
-        return not all(session.can_return(job, task) for task in job.pending if task.count)
+        unplaced = (task for task in job.pending if task.count and session.row_of(task) is None)
+        return not all(session.can_return(job, task) for task in unplaced)
 
     positions: dict[tuple[int, str], list[int]] = defaultdict(list)
     for index, job in enumerate(jobs):

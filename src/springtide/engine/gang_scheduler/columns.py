@@ -53,7 +53,7 @@ class FilterColumn:
     """The class table of a pod as scores. Nodes with less of the `packed` resource score higher.
 
     Refreshing a class table takes several vector calls, which would dominate a cycle. If only
-    resource amounts can change the result, the few changed rows are checked directly instead.
+    a node's own amounts and DRA devices can change its result, the few changed rows are checked directly instead.
     """
 
     def __init__(
@@ -72,8 +72,13 @@ class FilterColumn:
         self._closed = closed
         self._resources = resources = tables.ledger.resources
         self._amounts = [(resources.index(name), size) for name, size in pod_class.amounts if size]
-        self._packed = resources.index(packed) if packed and not pod_class.device_requests else None
-        self._account = None if self._packed is None else ResourceAccount(tables, packed)
+        self._claims = tables.claims_check(pod_class)
+        self._packed: int | None = None
+        self._packed_account: ResourceAccount | None = None
+        if packed and self._claims is not None:
+            self._packed_account = ResourceAccount(tables, packed)
+        elif packed and not pod_class.device_requests:
+            self._packed = resources.index(packed)
         self._scoring = build_scoring_info(pod)
         self._runner = ScoreRunner(_SCORING)
         self._scores_by_pods = bool(
@@ -85,7 +90,7 @@ class FilterColumn:
             or pod.spec.volumes
             or pod_class.info.has_pod_constraints
             or self._scores_by_pods
-            or tables.claims_devices(pod_class)
+            or tables.reads_other_nodes(pod_class)
         )
         self._plugins = self._plugin_scores()
         self._scores = self._score_all()
@@ -118,8 +123,11 @@ class FilterColumn:
         """Return the exact placement on a row, or None if the pod does not fit."""
         if self.scores().item(row) == NO_FIT:
             return None
-        if self._is_simple:
+        if self._is_simple and self._claims is None:
             return Placement(row=row)
+        if self._is_simple and self._claims is not None:
+            claims = self._claims.allocate(self._tables.ledger, row)
+            return None if claims is None else Placement(row=row, device_claims=claims)
         placement = self._tables.place(self.pod_class, row)
         if isinstance(placement, Placement):
             return placement
@@ -137,13 +145,15 @@ class FilterColumn:
         return scores
 
     def _score_all(self) -> Float64:
-        count = len(self._closed)
+        count, resources = len(self._closed), self._resources
         table = self._tables.table(self.pod_class)
         scores = self._plugins.copy()
         if self.pod_class.device_requests:
             scores += table.score[:count].clip(-SCORE_LIMIT, SCORE_LIMIT)
-        elif self._account is not None:
-            scores -= self._account.amounts()[1][:count]
+        elif (packed := self._packed) is not None:
+            scores += resources.used[packed, :count] - resources.allocatable[packed, :count]
+        elif self._packed_account is not None:
+            scores -= self._packed_account.amounts()[1][:count]
         scores[(table.code[:count] != FITS) | self._closed] = NO_FIT
         return scores
 
@@ -158,7 +168,11 @@ class FilterColumn:
                 return NO_FIT
             if index == self._packed:
                 score -= free
-        return score
+        if self._claims is None:
+            return score
+        if not self._claims.fits(self._tables.ledger, row):
+            return NO_FIT
+        return score if self._packed_account is None else score - self._packed_account.free(row)
 
 
 class ChipColumn:

@@ -37,6 +37,7 @@ from springtide.model.resource_slices import DeviceClass, PoolName
 
 if TYPE_CHECKING:
     from springtide.engine.scheduler.dra.evaluator import DeviceSupply, Shortfall
+    from springtide.engine.scheduler.dra.pool_index import NodePools
 
 
 def pod_amounts(pod: Pod, objects: DraObjects | None) -> Mapping[str, int]:
@@ -108,17 +109,32 @@ class ResourceAccount:
             sizes, free = np.maximum(sizes, has), np.where(has, np.maximum(free, has_free), free)
         return sizes, free
 
+    def free(self, row: int) -> int:
+        """Return what is free on one row, as in `amounts`."""
+        ledger, cell = self._ledger, (self._index, row)
+        free: int = ledger.resources.allocatable.item(cell) - ledger.resources.used.item(cell)
+        for name in self._classes:
+            evaluator = self._plugin.allocator.evaluator(_plain_claims(name, 1))
+            count = evaluator.count(self._pools(row), ledger.held_claims.usage.for_pool)
+            free = max(free, count.free) if count.allocatable else free
+        return free
+
     def claims(self, row: int, amount: int) -> tuple[HeldClaim, ...]:
-        """Return claims that take an amount of a row's free DRA devices, as far as there are any."""
+        """Return claims that take an amount of a row's free DRA devices, if it has so many."""
         from springtide.engine.scheduler.dra.results import claim_allocations  # noqa: PLC0415
 
         ledger, node = self._ledger, self._ledger.names[row]
+        if amount <= 0:
+            return ()
         for name in self._classes:
-            pools = self._plugin.allocator.pool_index.for_node(ledger.nodes[row], node)
             evaluator = self._plugin.allocator.evaluator(_plain_claims(name, amount))
-            if solution := evaluator.allocate(pools, ledger.held_claims.usage.for_pool):
+            if solution := evaluator.allocate(self._pools(row), ledger.held_claims.usage.for_pool):
                 return tuple(HeldClaim("", item) for item in claim_allocations(solution, node=node))
         return ()
+
+    def _pools(self, row: int) -> "NodePools":
+        ledger = self._ledger
+        return self._plugin.allocator.pool_index.for_node(ledger.nodes[row], ledger.names[row])
 
 
 def _supplies(device_class: DeviceClass, resource: str) -> bool:

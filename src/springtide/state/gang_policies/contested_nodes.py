@@ -13,11 +13,11 @@ from msgspec.structs import replace
 from springtide.base.formatting import join_truncated
 from springtide.base.taints import SCHEDULER_TAINT
 from springtide.engine.placement.account import Account, ResourceAccount
+from springtide.engine.placement.demand import Demands, accelerator_demand
 from springtide.model.columns import Bool
 from springtide.model.pod import Pod
 from springtide.model.resource_claims import DraObjects
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_policies.demand import Demands, accelerator_demand
 
 
 class Contest(NamedTuple):

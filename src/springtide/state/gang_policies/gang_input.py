@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base.generations import GenerationCache
+from springtide.engine.placement.demand import Demands, accelerator_request
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.gang_job import GangConfig, GangInput, Job
 from springtide.model.node import Node
@@ -16,7 +17,6 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_policies.demand import Demands, accelerator_request
 from springtide.state.gang_policies.gang_jobs import collect_jobs
 from springtide.state.gang_policies.gang_settings import read_settings
 from springtide.state.gang_policies.gone_pods import find_gone_pods

@@ -11,17 +11,17 @@ from springtide.base.generations import GenerationCache
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.devices.rejections import NEEDS_HAMI
 from springtide.engine.placement.classes import PodClassifier
-from springtide.model.gang import PodGroup
-from springtide.model.gang_job import CHECKPOINT_ANNOTATION, DEFAULT_QUEUE, NO_RANK, Job, Task
-from springtide.model.pod import Pod
-from springtide.model.topology import HyperNode
-from springtide.model.workload import HASH_LABEL
-from springtide.state.gang_policies.demand import (
+from springtide.engine.placement.demand import (
     NPU_RESOURCE,
     Demands,
     PodDemand,
     accelerator_request,
 )
+from springtide.model.gang import PodGroup
+from springtide.model.gang_job import CHECKPOINT_ANNOTATION, DEFAULT_QUEUE, NO_RANK, Job, Task
+from springtide.model.pod import Pod
+from springtide.model.topology import HyperNode
+from springtide.model.workload import HASH_LABEL
 from springtide.state.gangs.definition import SUCCEEDED, GangDefinition, define_gangs, is_member
 from springtide.state.pod_owners import workload_name
 from springtide.wire.ascend.jobs import read_ranks, read_recovery

@@ -37,7 +37,8 @@ def plan_around_holds(
         taken, refused = _claims(result.on_existing, holders, decoded)
         if not refused:
             return result
-        hold_room((pod for pod in holders if pod.nominated_node not in taken), overlay)
+        kept = (pod for pod in holders if pod.nominated_node not in taken)
+        hold_room(kept, inputs.tables, overlay)
         return solve(inputs)
 
 

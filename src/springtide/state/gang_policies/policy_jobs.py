@@ -25,6 +25,7 @@ from springtide.engine.gang_scheduler.min_resources import start_job
 from springtide.engine.gang_scheduler.queues import QueueShares, min_resources, requested, uncreated
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.headroom.result import ClassHeadroom
+from springtide.engine.placement.demand import accelerator_request
 from springtide.model.columns import Int64
 from springtide.model.gang import HELD_REASONS
 from springtide.model.gang_job import Assignment, Job, Waiting, WaitReason
@@ -34,7 +35,6 @@ from springtide.model.problem import InputProblem
 from springtide.model.rejection import Rejection
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_policies.demand import accelerator_request
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.gangs.definition import with_excess_resources
 from springtide.state.reporting.sections import GangPlaces

@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from springtide.base.generations import GenerationCache
 from springtide.base.resource_names import short_name
+from springtide.engine.placement.demand import accelerator_request
 from springtide.model.accelerators import (
     labelled_product,
 )
@@ -16,7 +17,6 @@ from springtide.model.pod import Pod
 from springtide.model.resources import amounts
 from springtide.policies.gang.vnpu import MODELS
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_policies.demand import accelerator_request
 from springtide.state.gang_policies.gang_input import GangInputBuilder
 from springtide.state.usage.availability import is_running
 from springtide.state.usage.records import CountedDevice, DeviceKind, Manager, NpuChips, PodShare

@@ -76,6 +76,17 @@ async def test_pods_are_not_bound_before_they_have_their_pod_group(minimum, node
     assert sum(map(bool, live.placement().values())) == bound
 
 
+async def test_a_new_leader_does_not_wait_again_for_the_pod_group_of_a_pod_that_has_waited():
+    live = LiveGangs(GangCluster())
+    async with live.running():
+        create_replicas(live, "web", 1)
+        await sleep(7)
+    live.create(GangCluster("a"))
+
+    async with live.running():
+        assert live.placement() == {"web-0": "a"}
+
+
 @pytest.mark.exhaustive
 async def test_an_npu_deployment_is_one_gang_although_its_pods_appear_one_by_one():
     live = LiveGangs(GangCluster("a", "b"))

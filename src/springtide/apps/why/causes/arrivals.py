@@ -18,12 +18,12 @@ from springtide.base.patterns import lazy_pattern
 from springtide.base.taints import CONDITION_TAINT_PREFIX
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.explain.changes import ObstacleKind
+from springtide.engine.placement.demand import accelerator_demand
 from springtide.model.accelerators import evident_resource, has_accelerators
 from springtide.model.node import Node
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.step import Step
-from springtide.state.gang_policies.demand import accelerator_demand
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.status import runs_in_turns
 from springtide.wire.k8s.workloads import WorkloadEntry

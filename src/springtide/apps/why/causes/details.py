@@ -15,10 +15,10 @@ from springtide.apps.why.causes.room import Growth, LacksRoom, LeftOut, NodesInU
 from springtide.apps.why.report import PodWhy, State
 from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.victims import describe_outlook
+from springtide.engine.placement.demand import accelerator_demand
 from springtide.model.admission import Wait
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod
-from springtide.state.gang_policies.demand import accelerator_demand
 from springtide.state.preemption import is_predictable
 
 LacksRoomT = TypeVar("LacksRoomT", bound=LacksRoom)

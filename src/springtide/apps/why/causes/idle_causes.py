@@ -25,13 +25,13 @@ from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.engine.devices.reasons import DeviceReason
 from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 from springtide.engine.placement.account import Account
+from springtide.engine.placement.demand import NPU_RESOURCE, accelerator_request
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.engine.scheduler.framework.interface import select_rows
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.model.accelerators import evident_resource, is_dra_plugin
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod
-from springtide.state.gang_policies.demand import NPU_RESOURCE, accelerator_request
 from springtide.wire.ascend.keys import is_health_config_map
 from springtide.wire.k8s.admission_input import ABSENT
 

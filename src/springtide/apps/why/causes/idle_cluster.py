@@ -11,6 +11,7 @@ from springtide.apps.why.causes.job_plan import JobPlan
 from springtide.base.clock import Clock
 from springtide.engine.gang_planning.allocation import allocate_gangs
 from springtide.engine.gang_planning.target import ExistingNodes, trial
+from springtide.engine.placement.demand import NPU_RESOURCE, accelerator_request
 from springtide.engine.scheduler.dra.pod_claims import claim_keys
 from springtide.model.node import Node
 from springtide.model.overlay import Overlay
@@ -20,7 +21,6 @@ from springtide.state.booking_labels import on_any_label
 from springtide.state.claim_charges import ClaimCharges
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.evaluation import Evaluation
-from springtide.state.gang_policies.demand import NPU_RESOURCE, accelerator_request
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
 from springtide.state.queues.admission import Queues
 from springtide.state.snapshot import ClusterSnapshot

@@ -21,10 +21,10 @@ from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.apps.why.wording.demand import format_devices
 from springtide.base.formatting import format_age
 from springtide.base.timestamps import parse_timestamp
+from springtide.engine.placement.demand import accelerator_request
 from springtide.model.outlook import Outlook, worst
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
-from springtide.state.gang_policies.demand import accelerator_request
 from springtide.state.timeline.containers import job_failure, pod_failure
 from springtide.state.timeline.readiness import is_ready
 from springtide.state.timeline.running import is_said_to_run

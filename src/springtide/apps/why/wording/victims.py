@@ -4,11 +4,11 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 
 from springtide.apps.why.report import Victim
+from springtide.engine.placement.demand import Demands, template_count
 from springtide.model.admission import Admission
 from springtide.model.kueue import Workload
 from springtide.model.pod import Pod
 from springtide.model.resource_claims import DraObjects
-from springtide.state.gang_policies.demand import Demands, template_count
 from springtide.state.pod_owners import workload_name
 from springtide.state.preemption import OWN_PREEMPTION
 from springtide.wire.documents import DecodedInput

@@ -30,9 +30,12 @@ EVALUATORS_MAX: Final = 256
 class ClaimAllocator:
     """Creates claim evaluators, and caches them by what their claims request."""
 
-    def __init__(self, objects: DraObjects, selectors: DeviceSelectors) -> None:
+    def __init__(
+        self, objects: DraObjects, selectors: DeviceSelectors, pools: PoolIndex | None = None
+    ) -> None:
         self.objects = objects
-        self.pool_index = PoolIndex(objects)
+        self.pool_index = pools or PoolIndex()
+        self.pool_index.update(objects)
         self.classes = classes_by_resource(objects.classes.values())
         self._selector_cache = SelectorCache(selectors)
         self._evaluators: dict[tuple[ClaimContent, ...], ClaimsEvaluator] = {}

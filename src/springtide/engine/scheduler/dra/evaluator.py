@@ -43,6 +43,7 @@ RESULTS_MAX: Final = 4096
 _PRODUCT_NAMES: Final = frozenset({"productName", "profile"})
 
 UsageOf = Callable[[PoolName], DevicePoolUsage]
+_NodeKey = tuple[int, tuple[DevicePoolUsage, ...]]
 
 
 class Shortfall(msgspec.Struct, frozen=True, kw_only=True):
@@ -104,7 +105,8 @@ class ClaimsEvaluator:
         self._claims = claims
         self._selector_cache = selector_cache
         self.referenced_names = names_referenced_by(claims)
-        self._cache: dict[tuple[int, tuple[DevicePoolUsage, ...]], _CacheEntry] = {}
+        self._cache: dict[_NodeKey, _CacheEntry] = {}
+        self._counts: dict[_NodeKey, DeviceCount] = {}
         self._may_fail: bool | None = None
         self._products: dict[tuple[int, str], set[tuple[str, str]]] = {}
 
@@ -142,7 +144,12 @@ class ClaimsEvaluator:
 
     def count(self, pools: NodePools, usage: UsageOf) -> DeviceCount:
         """Return how many devices a node has for the first request, and how many are free."""
-        return self._devices(pools, usage).first_count()
+        key = self._key(pools, usage)
+        if key not in self._counts:
+            if len(self._counts) >= RESULTS_MAX:
+                self._counts.clear()
+            self._counts[key] = self._devices(pools, usage).first_count()
+        return self._counts[key]
 
     def describe_shortfall(self, pools: NodePools, usage: UsageOf) -> str:
         """Say what a rejected node lacks. What it would also lack if unused comes first."""
@@ -207,11 +214,12 @@ class ClaimsEvaluator:
                 return dropped
         return []
 
+    def _key(self, pools: NodePools, usage: UsageOf) -> _NodeKey:
+        code = pools.content_code(self.referenced_names)
+        return code, tuple([usage(view.pool.name) for view in pools.views])
+
     def _lookup(self, pools: NodePools, usage: UsageOf) -> _CacheEntry:
-        key = (
-            pools.content_code(self.referenced_names),
-            tuple(usage(view.pool.name) for view in pools.views),
-        )
+        key = self._key(pools, usage)
         entry = self._cache.get(key)
         if entry is None:
             entry = self._search(pools.views, usage)

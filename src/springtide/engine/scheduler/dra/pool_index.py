@@ -4,9 +4,8 @@ Node-local pools are looked up by name; shared pools are checked for every node.
 carries its own slices.
 """
 
+from collections import defaultdict
 from collections.abc import Collection, Hashable
-from functools import cached_property
-from itertools import chain
 from typing import Final
 
 from springtide.engine.scheduler.dra.node_copy import copy_slices
@@ -21,9 +20,12 @@ from springtide.engine.scheduler.dra.pools import (
 from springtide.engine.scheduler.dra.selector_analysis import referenced_attributes
 from springtide.model.node import Node
 from springtide.model.resource_claims import DraObjects
-from springtide.model.resource_slices import SliceDevice
+from springtide.model.resource_slices import PoolName, ResourceSlice, SliceDevice, TaintRule
 
 NODE_POOLS_MAX: Final = 1 << 17
+_SPARE_NODES: Final = 8192
+_NO_OBJECTS: Final = DraObjects()
+_Names = frozenset[str] | None
 
 
 class NodePools:
@@ -51,16 +53,51 @@ class NodePools:
 
 
 class PoolIndex:
-    def __init__(self, objects: DraObjects) -> None:
-        self._rules = tuple(objects.taint_rules.values())
-        self._local: dict[str, list[ResourcePool]] = {}
+    """A server keeps one index and calls `update`, since few slices change between its cycles."""
+
+    def __init__(self, objects: DraObjects = _NO_OBJECTS) -> None:
         self.shared: list[ResourcePool] = []
+        self._slices = _NO_OBJECTS.slices
+        self._rules: tuple[TaintRule, ...] = ()
+        self._parts: dict[PoolName, list[ResourceSlice]] = {}
+        self._pools: dict[PoolName, ResourcePool] = {}
+        self._local: dict[str, list[ResourcePool]] = {}
         self._contents: dict[Hashable, int] = {}
         self._cache: dict[tuple[str, int], tuple[Node, NodePools]] = {}
-        self._distinct: dict[frozenset[str] | None, Collection[PoolDevice]] = {}
-        for pool in pools_of(objects.slices.values(), self._rules):
-            node = pool.only_node
-            if node:
+        self._distinct: dict[_Names, Collection[PoolDevice]] = {}
+        self._kinds: dict[ResourcePool, dict[_Names, dict[Hashable, PoolDevice]]] = {}
+        self._attribute_names: frozenset[str] | None = None
+        self.update(objects)
+
+    def update(self, objects: DraObjects) -> None:
+        """Assemble the pools whose slices have changed. Content codes may then mean something else."""
+        # The cache has every version of a node that it was asked about.
+        if len(self._cache) > 2 * len(self._pools) + _SPARE_NODES:
+            self._cache, self._contents = {}, {}
+        rules = tuple(objects.taint_rules.values())
+        if objects.slices is self._slices and rules == self._rules:
+            return
+        parts: dict[PoolName, list[ResourceSlice]] = defaultdict(list)
+        for item in objects.slices.values():
+            parts[item.pool_name].append(item)
+        before = self._parts if rules == self._rules else {}
+        kept = {name: self._pools[name] for name, own in parts.items() if own == before.get(name)}
+        new = pools_of((item for name in parts if name not in kept for item in parts[name]), rules)
+        gone = [pool for name, pool in self._pools.items() if name not in kept]
+        nodes = {pool.only_node for pool in (*new, *gone)}
+        if "" in nodes or rules != self._rules:
+            self._cache, self._contents = {}, {}
+        else:
+            self._cache = {key: entry for key, entry in self._cache.items() if key[0] not in nodes}
+        self._slices, self._rules, self._parts = objects.slices, rules, parts
+        self._set_pools([*kept.values(), *new])
+
+    def _set_pools(self, pools: list[ResourcePool]) -> None:
+        self._pools = {pool.name: pool for pool in pools}
+        self._kinds = {pool: self._kinds.get(pool, {}) for pool in pools}
+        self._local, self.shared, self._distinct, self._attribute_names = {}, [], {}, None
+        for pool in sorted(pools, key=search_order):
+            if node := pool.only_node:
                 self._local.setdefault(node, []).append(pool)
             else:
                 self.shared.append(pool)
@@ -78,23 +115,22 @@ class PoolIndex:
 
     def distinct_devices(self, names: frozenset[str] | None) -> Collection[PoolDevice]:
         """Return one of each kind of published device that these attributes tell apart."""
-        read = None if names is None else names & self._attribute_names
+        read = None if names is None else names & self._published_names()
         if read not in self._distinct:
-            self._distinct[read] = {
-                (item.id[0], referenced_attributes(item.device, read), item.device.capacity): item
-                for item in self._devices
-            }.values()
+            distinct: dict[Hashable, PoolDevice] = {}
+            for pool, kinds in self._kinds.items():
+                if read not in kinds:
+                    kinds[read] = {_kind(item, read): item for item in pool.candidates}
+                distinct |= kinds[read]
+            self._distinct[read] = distinct.values()
         return self._distinct[read]
 
-    @cached_property
-    def _devices(self) -> list[PoolDevice]:
-        pools = chain(self.shared, *self._local.values())
-        return [device for pool in pools for device in pool.candidates]
-
-    @cached_property
-    def _attribute_names(self) -> frozenset[str]:
-        keys = {key for item in self._devices for key in item.properties.attributes}
-        return frozenset(key.rpartition("/")[2] for key in keys)
+    def _published_names(self) -> frozenset[str]:
+        if self._attribute_names is None:
+            devices = (item for pool in self._kinds for item in pool.candidates)
+            keys = set[str]().union(*(item.properties.attributes for item in devices))
+            self._attribute_names = frozenset(key.rpartition("/")[2] for key in keys)
+        return self._attribute_names
 
     def _build(self, node: Node, name: str) -> NodePools:
         local = self._local.get(name, ())
@@ -105,6 +141,10 @@ class PoolIndex:
             pools.sort(key=search_order)
         views = tuple(view for view in (pool_view(pool, node, name=name) for pool in pools) if view)
         return NodePools(views, set(map(id, local)), self._contents)
+
+
+def _kind(item: PoolDevice, names: _Names) -> Hashable:
+    return item.id[0], referenced_attributes(item.device, names), item.device.capacity
 
 
 def _content(view: PoolView, names: frozenset[str] | None, *, is_local: bool) -> Hashable:

@@ -91,7 +91,13 @@ def referenced_attributes(device: SliceDevice, names: frozenset[str] | None) -> 
     """Return the device attributes with these names, or all of them for None."""
     if names is None:
         return device.attributes
-    return tuple([pair for pair in device.attributes if pair[0].rpartition("/")[2] in names])
+    suffixes = _suffixes(names)
+    return tuple([pair for pair in device.attributes if pair[0].endswith(suffixes)])
+
+
+@lru_cache(maxsize=256)
+def _suffixes(names: frozenset[str]) -> tuple[str, ...]:
+    return tuple(f"/{name}" for name in names)
 
 
 def _tokenize(expression: str) -> list[str] | None:

@@ -117,6 +117,12 @@ class ClaimsCheck:
                 keys.update(self._unavailable_at(ledger, row))
         return frozenset(keys)
 
+    def fits(self, ledger: Ledger, row: int) -> bool:
+        """Return whether the claims that have no devices yet can get them on a row."""
+        evaluator = self._allocator.evaluator(self._claims_at(ledger, row))
+        usage = ledger.held_claims.usage.for_pool
+        return not evaluator.evaluate(self._pools(ledger, row), usage).reason
+
     def allocate(self, ledger: Ledger, row: int) -> tuple[HeldClaim, ...] | None:
         """Return the claim allocations on a row, or None if allocation fails."""
         evaluator = self._allocator.evaluator(self._claims_at(ledger, row))

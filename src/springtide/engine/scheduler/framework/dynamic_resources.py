@@ -27,6 +27,7 @@ from springtide.model.resource_claims import DraObjects, HeldClaim
 
 if TYPE_CHECKING:
     from springtide.engine.scheduler.dra.allocator import ClaimAllocator
+    from springtide.engine.scheduler.dra.pool_index import PoolIndex
     from springtide.engine.scheduler.dra.selectors import DeviceSelectors
 
 DEALLOCATED: Final = "deallocation of ResourceClaim completed"
@@ -39,11 +40,15 @@ class DynamicResources:
     scope = PluginScope.USAGE
 
     def __init__(
-        self, objects: DraObjects | None = None, selectors: "DeviceSelectors | None" = None
+        self,
+        objects: DraObjects | None = None,
+        selectors: "DeviceSelectors | None" = None,
+        pools: "PoolIndex | None" = None,
     ) -> None:
         assert objects is None or selectors is not None, "DRA objects require a selector evaluator"
         self._objects = objects
         self._selectors = selectors
+        self._pools = pools
         self.delegated = frozenset(classes_by_resource(objects.classes.values()) if objects else ())
         """The extended resources backed by a DeviceClass."""
 
@@ -53,7 +58,7 @@ class DynamicResources:
 
         assert self._objects is not None
         assert self._selectors is not None
-        return ClaimAllocator(self._objects, self._selectors)
+        return ClaimAllocator(self._objects, self._selectors, self._pools)
 
     @property
     def rejection(self) -> Rejection:

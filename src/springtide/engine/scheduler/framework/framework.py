@@ -58,6 +58,7 @@ from springtide.model.resource_claims import DraObjects, HeldClaim
 from springtide.model.storage import StorageObjects
 
 if TYPE_CHECKING:
+    from springtide.engine.scheduler.dra.pool_index import PoolIndex
     from springtide.engine.scheduler.dra.selectors import DeviceSelectors
     from springtide.engine.scheduler.framework.claims_check import ClaimsCheck
 
@@ -116,6 +117,7 @@ class Framework:
         storage: StorageObjects | None = None,
         devices: DraObjects | None = None,
         selectors: "DeviceSelectors | None" = None,
+        pools: "PoolIndex | None" = None,
     ) -> None:
         config = config or FrameworkConfig()
         self.storage = storage
@@ -123,7 +125,7 @@ class Framework:
         self._disabled = config.disabled
         self._unprepared: frozenset[str] = frozenset()
         self.devices = devices
-        self.dra_plugin = DynamicResources(devices, selectors)
+        self.dra_plugin = DynamicResources(devices, selectors, pools)
         self._fit = NodeResourcesFit(
             config.ignored_resources, config.ignored_groups, self.dra_plugin.delegated
         )
