@@ -7,7 +7,7 @@ from typing import Final
 from springtide.apps.doctor.report import Finding
 from springtide.base.formatting import join_truncated
 from springtide.engine.placement.demand import Demands
-from springtide.engine.scheduler.dra.extended_resources import classes_by_resource, extended_names
+from springtide.engine.scheduler.dra.extended_resources import extended_names
 from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.contested_nodes import find_contests
@@ -40,15 +40,10 @@ def check_volcano_claims(
             f"priority. That limits {join_truncated(claiming)}. `springtide gang run` can evict "
             "for claims."
         )
-    backing = classes_by_resource(decoded.device_objects.classes.values())
-    advertised = {
-        name for node in decoded.nodes for name, amount in node.allocatable if amount.nano
-    }
-    drivers = Demands(decoded.device_objects).published()
+    backing = Demands(decoded.device_objects).without_plugin(decoded.nodes)
     pending = {workload_name(pod): pod.spec for pod in pods if not pod.node_name}
     for workload, spec in sorted(pending.items()):
-        names = extended_names(spec).intersection(backing) - advertised
-        if name := min(filter(drivers.get, names), default=""):
+        if name := min(extended_names(spec).intersection(backing), default=""):
             message = (
                 f"Only the DeviceClass {backing[name].name} supplies {name}. Volcano looks for "
                 "it on the nodes, and so never starts these pods."

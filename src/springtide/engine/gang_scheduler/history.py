@@ -49,11 +49,11 @@ class History:
         self.lost_ranks = LostRanks(self.cache)
         self.seen_nodes: set[str] = set()
         self.ended_s: dict[str, float] = {}
-        self._is_first = True
 
     def observe(self, gang_input: GangInput, now_s: float, nodes: Iterable[str] = ()) -> None:
         """Update the cache from a cycle's input, and forget what no longer applies."""
         jobs = {job.key: job for job in gang_input.jobs}
+        self._note_gone_pods(gang_input.gone_pods, now_s)
         self.seen_nodes &= {
             task.pod.node_name for job in jobs.values() for task in (*job.running, *job.failed)
         }
@@ -66,7 +66,6 @@ class History:
         for key in list(self.return_waits):
             if key not in jobs or not jobs[key].pending:
                 del self.return_waits[key]
-        self._note_gone_pods(gang_input.gone_pods, now_s)
         self.evicted.observe(gang_input, now_s)
         self.lost_ranks.observe(gang_input.jobs, now_s)
 
@@ -74,9 +73,8 @@ class History:
         """A claim can be deleted long before its pod ends, so only a first cycle goes by that time."""
         before, self.ended_s = self.ended_s, {}
         for pod in pods:
-            stated_s = min(pod.ended_s or now_s, now_s) if self._is_first else now_s
+            stated_s = now_s if self.seen_nodes else min(pod.ended_s or now_s, now_s)
             self.ended_s[pod.uid] = before.get(pod.uid, stated_s)
-        self._is_first = False
 
     def preference(self, job: Job, rows: Mapping[str, int], config: GangConfig) -> Preference:
         """Return a job's previous nodes. A recovering job has them even without the cache."""

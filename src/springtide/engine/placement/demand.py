@@ -10,6 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.base.resource_names import IMPLICIT_PREFIX
+from springtide.engine.scheduler.dra.extended_resources import classes_by_resource
 from springtide.engine.scheduler.dra.pod_claims import ResolvedClaim, claimed_requests, known_claims
 from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, pod_requests
 from springtide.model.accelerators import accelerator_family, is_accelerator_driver
@@ -19,6 +20,7 @@ from springtide.model.device_requests import (
     class_drivers,
     class_resource,
 )
+from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.queue import Queue
 from springtide.model.resource_claims import ALL, DraObjects
@@ -109,6 +111,15 @@ class Demands:
             names = IMPLICIT_PREFIX + name, QUEUE_CLASS_PREFIX + name, class_resource(device_class)
             totals |= Counter(dict.fromkeys((*names, accelerator_resource(device_class)), count))
         return totals
+
+    def without_plugin(self, nodes: Iterable[Node]) -> Mapping[str, DeviceClass]:
+        """Return the extended resources that a class supplies and no node advertises, with that class."""
+        backing = classes_by_resource(self._objects.classes.values())
+        if not backing:
+            return {}
+        advertised = {name for node in nodes for name, amount in node.allocatable if amount.nano}
+        published = self.published()
+        return {name: backing[name] for name in backing.keys() - advertised if published[name]}
 
     def _quotas(self, stated: Amounts) -> dict[str, int]:
         quotas = Counter[str]()

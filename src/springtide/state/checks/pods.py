@@ -6,7 +6,7 @@ replacement would be.
 """
 
 import re
-from collections.abc import Container, Hashable, Iterator, Sequence
+from collections.abc import Collection, Container, Hashable, Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
@@ -14,6 +14,8 @@ from springtide.base import kueue_keys
 from springtide.base.kueue_keys import HARD_ANNOTATIONS, PREFERRED, UNCONSTRAINED
 from springtide.base.resource_names import is_extended_resource
 from springtide.engine.devices.unknown_registrations import UNKNOWN, UnknownRegistrations
+from springtide.engine.placement.demand import Demands
+from springtide.engine.scheduler.dra.extended_resources import extended_names
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.accelerators import (
@@ -23,7 +25,7 @@ from springtide.model.accelerators import (
     VOLCANO_PREFIXES,
 )
 from springtide.model.admission import AdmissionState
-from springtide.model.gang import GangApi
+from springtide.model.gang import VOLCANO_SCHEDULER, GangApi
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resources import lookup
@@ -186,6 +188,7 @@ class PodChecks:
             yield from self._volumes.gaps(pod)
         yield from self.sharing_gaps(pod)
         yield from self._hami_dra_gaps(pod)
+        yield from self._volcano_dra_gaps(pod)
         yield from self._multi_share_gaps(pod)
         yield from self._ignored_share_gaps(pod)
         yield from self._scheduler_gaps(pod)
@@ -207,6 +210,20 @@ class PodChecks:
                 f"HAMi-DRA turns its request for {resource} into a ResourceClaim, which is not modelled.",
                 remedy="Ask again once the pod exists, or write the claim into the manifest.",
             )
+
+    def _volcano_dra_gaps(self, pod: Pod) -> Iterator[Gap]:
+        """This is not certain, because `gang run` may have taken Volcano's name."""
+        if pod.spec.scheduler_name != VOLCANO_SCHEDULER or pod.node_name:
+            return
+        if names := extended_names(pod.spec).intersection(self._without_plugin):
+            yield Gap(
+                f"only a DeviceClass supplies its {min(names)}, and Volcano starts no such pod.",
+                remedy="Let it name a ResourceClaimTemplate instead.",
+            )
+
+    @cached_property
+    def _without_plugin(self) -> Collection[str]:
+        return Demands(self._decoded.device_objects).without_plugin(self._decoded.nodes)
 
     @cached_property
     def _has_hami_gpus(self) -> bool:

@@ -43,7 +43,7 @@ def decode_slice(data: bytes | msgspec.Raw, _: DecodeCache) -> ResourceSlice:
 
 
 def node_of_device_pod(data: bytes | msgspec.Raw) -> str:
-    """Return the node of an unfinished pod with an extended resource, even if it is malformed."""
+    """Return the node of an unfinished pod with a claim or an extended resource, even if it is malformed."""
     try:
         pod = msgspec.json.decode(data)
         spec, phase = pod["spec"], pod.get("status", {}).get("phase")
@@ -51,9 +51,8 @@ def node_of_device_pod(data: bytes | msgspec.Raw) -> str:
         names = [
             name for entry in containers for name in entry.get("resources", {}).get("limits", ())
         ]
-        holds_devices = phase not in {"Succeeded", "Failed"} and any(
-            map(is_extended_resource, names)
-        )
+        has_devices = spec.get("resourceClaims") or any(map(is_extended_resource, names))
+        holds_devices = has_devices and phase not in {"Succeeded", "Failed"}
         return str(spec["nodeName"]) if holds_devices else ""
     except (msgspec.MsgspecError, LookupError, TypeError, AttributeError):
         return ""

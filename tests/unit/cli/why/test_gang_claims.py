@@ -13,12 +13,14 @@ from springtide.state.cluster_state import build_cluster_state
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.source import InputSource
+from tests.support.builders.queued_jobs import queue
 from tests.support.harness import gang_simulation
 from tests.support.harness.dra_gangs import DRA_FORMS, DraGangCluster, twin_of
 from tests.support.harness.reports import Reports
 from tests.unit.cli.why.test_gang_scheduler import (
     BUSY,
     GANG,
+    NODES,
     PEAKS,
     TRAIN,
     evicting,
@@ -87,6 +89,15 @@ def test_gang_plan_evicts_for_dra_devices_unless_volcano_is_the_scheduler(
     report = json.loads(capsys.readouterr().out)
     assert len(report["evictions"]) == evictions
     assert [rank["rank"] for rank in report["jobs"][0]["ranks"]] == [0] * bool(evictions)
+
+
+@pytest.mark.parametrize("form", Form)
+def test_why_promises_no_start_to_a_backed_pod_of_volcano(tmp_path, capsys, form):
+    objects = twin_of([*NODES, queue("default", 16), new_job(scheduler="volcano")], form)
+
+    code, text = Reports(tmp_path, capsys).text("why", objects)
+
+    assert bool(code) == ("Volcano starts no such pod" in text) == (form is Form.BACKED)
 
 
 @each_form
