@@ -7,6 +7,7 @@ from springtide.engine.scheduler.dra.extended_resources import (
     classes_by_resource,
     extended_names,
     extended_requests,
+    request_uses,
 )
 from springtide.model.pod import Container, PodSpec
 from springtide.model.resource_claims import ExactRequest
@@ -88,6 +89,32 @@ def test_containers_request_only_devices_that_they_cannot_reuse(
     )
 
     assert counts(extended_requests(spec, {GPU: CLASS})) == expected
+
+
+def test_init_containers_borrow_from_later_containers_and_share_one_further_request() -> None:
+    def named(name: str, count: int, *, is_sidecar: bool = False) -> Container:
+        requests = (("cpu", quantity.from_int(1)), (GPU, quantity.from_int(count)))
+        return Container(name=name, requests=requests, is_sidecar=is_sidecar)
+
+    init = named("first", 6), named("sidecar", 1, is_sidecar=True), named("second", 6)
+    spec = PodSpec(containers=(named("main", 2),), init_containers=(*init, named("small", 1)))
+
+    uses = [
+        (u.container, u.request.name, u.request.count) for u in request_uses(spec, {GPU: CLASS})
+    ]
+
+    sidecar, main = ("container-1-request-1", 1), ("container-4-request-1", 2)
+    further = "container-2-request-1", 4
+    assert uses == [
+        ("sidecar", *sidecar),
+        ("main", *main),
+        ("first", *sidecar),
+        ("first", *main),
+        ("first", *further),
+        ("second", *main),
+        ("second", *further),
+        ("small", *main),
+    ]
 
 
 def test_several_resources_of_one_container_are_several_requests() -> None:
