@@ -109,7 +109,13 @@ def test_reports_agree_on_starting_pods_and_idle_devices(seed, tmp_path, capsys)
     by_why = {job["job"].partition("/")[2]: job["starting"] for job in why["jobs"]}
     by_gangs = {job["job"]: len(job["ranks"]) for job in gangs["jobs"]}
     assert +Counter(by_why) == starting
-    assert +Counter(by_gangs) == starting
+    if {"DeviceClass", "Queue"} <= {obj["kind"] for obj in objects} and starting:
+        # Volcano starts no backed pod, so what the other reports place is only provisional.
+        assert not +Counter(by_gangs)
+        assert all("Volcano starts no such pod" in str(each) for each in (why, plan))
+        assert plan_code == 1
+    else:
+        assert +Counter(by_gangs) == starting
     assert why_code == plan_code == gang_code
     verdicts = {job["job"]: job["verdict"] for job in why["jobs"]}
     assert {job["job"]: job["verdict"] for job in page["waiting"]} == verdicts
