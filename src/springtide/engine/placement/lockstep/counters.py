@@ -169,6 +169,8 @@ class Counters:
 
     def add(self, orders: Rows, workloads: Rows, nodes: Rows) -> None:
         """Count one placed pod in each of the orders."""
+        if not self._counters:
+            return
         at = self._rows.take(workloads, axis=0) + nodes[:, None]
         cells = self._strides.take(workloads, axis=0) * orders[:, None]
         cells += self._firsts.take(workloads, axis=0) + self._cells.take(at)

@@ -62,7 +62,9 @@ class Filters:
     def apply(self, orders: Rows, workloads: Rows, feasible: Bool) -> None:
         """Remove from `feasible` [O, N] the nodes that reject each order's workload."""
         for counter in self._conflicts:
-            feasible &= counter.domains.by_node(counter.read_all(orders, workloads)) == 0
+            users, _, counts = counter.read(orders, workloads)
+            if len(users):
+                feasible[users] &= counter.domains.by_node(counts == 0)
         if self._affinity.counters:
             self._affinity.apply(orders, workloads, feasible)
         for spread in self._spreads:

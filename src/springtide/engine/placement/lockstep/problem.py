@@ -14,6 +14,7 @@ from springtide.engine.placement.lockstep.filters import Filters
 from springtide.engine.placement.lockstep.resources import Resources
 from springtide.engine.placement.lockstep.scope import Scope
 from springtide.engine.placement.lockstep.scores import Scores
+from springtide.engine.placement.lockstep.usage import NodeStates
 from springtide.engine.placement.scorer import PodScorer, Workload
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scheduler.dra.pod_claims import has_alternatives
@@ -67,8 +68,8 @@ class Problem:
         allowed: Bool,
         existing: int,
     ) -> None:
-        ledger, configs = tables.ledger, {workload.config for workload in workloads}
-        if len(configs) != 1 or not all(_is_modelled(w.pod_class, tables) for w in workloads):
+        ledger = tables.ledger
+        if not all(_is_modelled(w.pod_class, tables) for w in workloads):
             raise NotModelledError
         classes = [tables.shared_class(workload.pod_class) for workload in workloads]
         by_class = {item: _usable_rows(item, tables) & allowed for item in dict.fromkeys(classes)}
@@ -84,14 +85,18 @@ class Problem:
         self.node_keys: Rows = np.array([crc32(name.encode()) for name in self.names])
         self.new_nodes = ledger.count - existing
         self.first_new = len(rows) - self.new_nodes
-        sizes, percentage = range(existing, ledger.count + 1), configs.pop().percentage
-        self.samples = np.array([nodes_to_find(n, percentage=percentage) for n in sizes])
-        """How many feasible nodes the scheduler looks for, by the number of those that have joined."""
+        scope, sizes = Scope(tables, workloads, rows, existing), range(existing, ledger.count + 1)
+        self.config_of = scope.config_of
+        self.samples = np.array([
+            [nodes_to_find(size, percentage=config.percentage) for size in sizes]
+            for config in scope.configs
+        ])  # fmt: skip
+        """How many feasible nodes the scheduler looks for, by config and by how many have joined."""
         ties = uniform(Draw.TIES, np.arange(RANDOM_TIES), self.node_keys)
         self.ties = (np.vstack((ties, np.linspace(1, 0, len(rows)))) / 2).astype(np.float32)
         """Each cycle breaks its ties by one of these rows. The last one prefers the first node."""
-        scope = Scope(tables, workloads, rows, existing)
         self.resources = Resources(scope, usable[:, rows])
+        self.node_states = NodeStates(self.resources)
         self.filters = Filters(scope)
         kinds: dict[Hashable, int] = {}
         self.kind_of: Rows = np.array([

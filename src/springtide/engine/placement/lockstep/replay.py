@@ -14,11 +14,15 @@ from springtide.engine.placement.lockstep.draws import Draw, uniform
 from springtide.engine.placement.lockstep.orders import LIKELY, JoinTiming, Orders
 from springtide.engine.placement.lockstep.problem import RANDOM_TIES, Problem
 from springtide.engine.placement.lockstep.resources import NO_FIT
+from springtide.engine.placement.lockstep.usage import Usage
 from springtide.engine.scheduler.scoring.sampling import NODES_MIN
 from springtide.model.columns import Bool, Float64, Rows
 
 PENDING: Final = -1
-_FEW_SHAPES: Final = 32
+_LOOK_AHEAD: Final = np.arange(1, 25)
+"""An order that skips pods usually finds its next one within these steps."""
+_FEW_CELLS: Final = 10_000
+"""So many queue positions are searched sooner than a look ahead would be over."""
 _EARLY: Final = (JoinTiming.BEFORE, JoinTiming.MEANWHILE)
 
 
@@ -46,9 +50,9 @@ class _Lockstep:
         start[:, problem.first_new :] = NO_FIT
         self._scores = np.tile(start, (count, 1, 1))
         self._room = np.tile((start != NO_FIT).sum(axis=1, dtype=np.int32), (count, 1))
-        self._used = np.tile(resources.used.T, (count, 1))
-        by_shape = np.bincount(resources.shape_of[problem.workload_of]).astype(np.int32)
-        self._left = np.tile(by_shape, (count, 1)) if len(by_shape) > _FEW_SHAPES else None
+        self._shape_offsets = np.arange(len(start)) * nodes
+        by_shape = np.bincount(resources.shape_of[problem.workload_of])
+        self._usage = Usage(resources, problem.node_states, by_shape, count)
         # The queue has the workload of each pod that still waits, and then one that never does.
         self._pods = orders.pods.copy()
         self._queue = np.full((count, self._end + 1), self._nobody)
@@ -56,6 +60,7 @@ class _Lockstep:
         self._update_room(np.arange(count))
         self._is_open = self._has_room.copy()
         self._unblocks = np.pad(problem.filters.unblocks, ((0, 0), (0, 1)))
+        self._may_unblock = self._unblocks.any()
         self._cursor, self._joins, self._joined, self._passes = np.zeros((4, count), np.intp)
         # A node takes minutes to join, so the pods that already exist are tried first.
         self._is_early = np.isin(orders.timings, _EARLY) & (orders.joins > 0)
@@ -68,6 +73,8 @@ class _Lockstep:
         self._placed_at = np.zeros((count, self._end), np.intp)
         self._joined_at = np.full((count, problem.new_nodes), np.iinfo(np.intp).max)
         self._is_sampled = nodes > max(problem.samples.min(), NODES_MIN)
+        self._is_random = orders.numbers != LIKELY
+        self._columns = np.arange(nodes, dtype=np.min_scalar_type(max(nodes, 2**8)))
         self._step = 0
 
     def run(self) -> Outcomes:
@@ -133,6 +140,14 @@ class _Lockstep:
         """Return the position of each order's next pod to try, or the end of the queue."""
         positions: Rows = self._cursor[orders]
         skipping = (~self._is_open[orders, self._queue[orders, positions]]).nonzero()[0]
+        if len(skipping) * self._end > _FEW_CELLS:
+            some = orders[skipping, None]
+            ahead = np.minimum(positions[skipping, None] + _LOOK_AHEAD, self._end)
+            workloads = self._queue.take(some * (self._end + 1) + ahead)
+            is_open = self._is_open.take(some * (self._nobody + 1) + workloads)
+            first, is_found = is_open.argmax(axis=1), is_open.any(axis=1)
+            positions[skipping] += (first + 1) * is_found
+            skipping = skipping[~is_found]
         if len(skipping):
             is_open = self._open_positions(orders[skipping])
             is_open &= np.arange(self._end + 1) >= positions[skipping, None]
@@ -181,11 +196,14 @@ class _Lockstep:
         scores = pick(self._scores, orders, problem.resources.shape_of[workloads])
         feasible, draws = scores != NO_FIT, self._draws[orders, pods]
         problem.filters.apply(orders, workloads, feasible)
+        ties, joined = draws.astype(np.intp), self._joined[orders]
         if self._is_sampled:
-            self._sample(orders, feasible, draws % 1)
-        totals = problem.ties.take(draws.astype(np.intp), axis=0)
-        totals += scores
-        problem.scores.add(totals, orders, workloads, self._joined[orders], feasible)
+            samples = problem.samples[problem.config_of[workloads], joined]
+            self._sample(feasible, samples, draws - ties, self._is_random[orders])
+        # A tie is worth less than any score, so a node that is not feasible never wins.
+        totals = problem.ties.take(ties, axis=0)
+        totals += scores * feasible
+        problem.scores.add(totals, orders, workloads, joined, feasible)
         nodes = totals.argmax(axis=1)
         if not (fits := feasible[np.arange(len(nodes)), nodes]).all():
             kinds = problem.kind_of[workloads[~fits]]
@@ -196,33 +214,31 @@ class _Lockstep:
         self._queue[orders, positions] = self._nobody
         self._place(orders, workloads, nodes)
 
-    def _sample(self, orders: Rows, feasible: Bool, starts: Float64) -> None:
+    def _sample(self, feasible: Bool, samples: Rows, starts: Float64, is_random: Bool) -> None:
         """In a large cluster, keep only the nodes that one search finds from a start in [0, 1)."""
-        samples = self._problem.samples[self._joined[orders]]
-        counts = feasible.sum(axis=1, dtype=np.int32)
-        is_sampled = (counts > samples) & (self._orders.numbers[orders] != LIKELY)
-        if not len(some := is_sampled.nonzero()[0]):
+        cells = feasible.ravel().nonzero()[0]
+        bounds = cells.searchsorted(np.arange(0, feasible.size + 1, feasible.shape[1]))
+        counts = bounds[1:] - bounds[:-1]
+        if not len(some := ((counts > samples) & is_random).nonzero()[0]):
             return
-        skipped = (starts * counts).astype(np.int32)[some, None]
-        found = feasible[some].cumsum(axis=1, dtype=np.int32) - skipped - 1
-        wrapped = (samples - counts)[some, None]
-        feasible[some] &= (found < wrapped) | ((found >= 0) & (found < samples[some, None]))
+        counts, bounds = counts[some], bounds[some]
+        skipped = (starts[some] * counts).astype(np.intp)
+        first = cells[bounds + skipped]
+        last = cells[bounds + (skipped + samples[some] - 1) % counts]
+        # Unsigned numbers wrap around, as the search does after the last node.
+        unsigned = self._columns.dtype
+        distances = self._columns - (first % feasible.shape[1]).astype(unsigned)[:, None]
+        feasible[some] &= distances <= (last - first).astype(unsigned)[:, None]
 
     def _place(self, orders: Rows, workloads: Rows, nodes: Rows) -> None:
-        resources = self._problem.resources
         self._problem.counters.add(orders, workloads, nodes)
-        cells = orders * len(self._problem.names) + nodes
-        used = resources.with_pods(self._used.take(cells, axis=0), workloads, nodes)
-        self._used[cells] = used
-        shapes_left = None
-        if self._left is not None:
-            self._left[orders, resources.shape_of[workloads]] -= 1
-            shapes_left = self._left.take(orders, axis=0) > 0
-        scores = resources.evaluate(nodes, used.T.copy(), shapes_left)
-        is_filled = (self._scores[orders, :, nodes] != NO_FIT) & (scores == NO_FIT)
-        self._scores[orders, :, nodes] = scores
+        scores = self._usage.place(orders, self._problem.resources.shape_of[workloads], nodes)
+        cells = (orders * self._scores[0].size + nodes)[:, None] + self._shape_offsets
+        is_filled = (self._scores.take(cells) != NO_FIT) & (scores == NO_FIT)
+        self._scores.put(cells, scores)
         self._room[orders] = room = self._room.take(orders, axis=0) - is_filled
-        if len(full := orders[(is_filled & (room == 0)).any(axis=1)]):
-            self._update_room(full)
-        is_open = self._is_open.take(orders, axis=0) | self._unblocks.take(workloads, axis=0)
-        self._is_open[orders] = is_open & self._has_room.take(orders, axis=0)
+        if len(full := orders[true_cells(is_filled & (room == 0))[0]]):
+            self._is_open[full] &= self._update_room(full)
+        if self._may_unblock:
+            unblocked = self._unblocks.take(workloads, axis=0) & self._has_room.take(orders, axis=0)
+            self._is_open[orders] |= unblocked

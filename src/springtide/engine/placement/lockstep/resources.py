@@ -1,8 +1,8 @@
 """What a node's own usage decides: resources, volume limits, claims and the two resource scores.
 
-Workloads with the same requests and nodes have one shape, S in array shapes. Placing a pod changes
-one node, which is then evaluated for all shapes. Volume attachments count as resources, and so
-does the state of a node's DRA devices. There are K in all.
+Workloads with the same requests, nodes and scoring settings have one shape, S in array shapes.
+Placing a pod changes one node, which is then evaluated for all shapes. Volume attachments count as
+resources, and so does the state of a node's DRA devices. There are K in all.
 """
 
 from collections import Counter
@@ -22,6 +22,7 @@ from springtide.engine.scheduler.scoring.balanced_allocation import (
     BalancedAllocation,
     balance_scores,
 )
+from springtide.engine.scheduler.scoring.config import ScoringConfig
 from springtide.engine.scheduler.scoring.node_resources_fit import (
     NodeResourcesFitScore,
     resource_scorer,
@@ -34,15 +35,25 @@ if TYPE_CHECKING:
 
 Scores = npt.NDArray[np.int16]
 
-_Index = Rows | tuple[slice, None]
-
-NO_FIT: Final = -1
+NO_FIT: Final = 0
+"""A node that a pod fits has the plugins' score plus one."""
 _EACH: Final = (slice(None), None)
 """Turns values by shape into a column, so that each shape meets each node."""
 _UNLIMITED: Final = 2**62
 _DEFAULTED: Final = (CPU, MEMORY)
 """The first resources. The two after all others are their default requests in scoring."""
 _STATE: Final = -len(_DEFAULTED) - 1
+
+
+class _Shape(NamedTuple):
+    """By resource, what a pod adds, needs and is scored for. By node, where it may go and its claims."""
+
+    added: tuple[int, ...]
+    needed: tuple[int, ...]
+    nonzero: tuple[int, ...]
+    usable: bytes
+    demands: bytes
+    config: int
 
 
 class _Scored(NamedTuple):
@@ -59,8 +70,11 @@ class Resources:
 
     def __init__(self, scope: Scope, usable: Bool) -> None:
         ledger, rows, workloads = scope.ledger, scope.rows, scope.workloads
-        config = workloads[0].config
-        scored = (resource.name for resource in (*config.strategy.resources, *config.balanced))
+        scored = (
+            resource.name
+            for config in scope.configs
+            for resource in (*config.strategy.resources, *config.balanced)
+        )
         requested = (name for workload in workloads for name, _ in workload.pod_class.amounts)
         self._names = list(dict.fromkeys((*_DEFAULTED, *scored, *requested)))
         attachments = list(_attachments(scope))
@@ -81,9 +95,7 @@ class Resources:
             + [claims.start if claims else zeros]
             + list(ledger.default_requests[:, rows])
         )
-        shapes: dict[
-            tuple[tuple[int, ...], tuple[int, ...], tuple[int, ...], bytes, bytes], int
-        ] = {}
+        shapes: dict[_Shape, int] = {}
         shape_of = []
         for number, workload in enumerate(workloads):
             pod_class, info = workload.pod_class, workload.pod_class.info
@@ -94,34 +106,40 @@ class Resources:
                 for name, amount in zip(self._names, added, strict=True)
             ]
             volumes = [counts[number] for _, counts in attachments]
-            key = (
-                (*added, *volumes, 0, *(pod_class.default_requests or (0, 0))),
-                tuple(amount or -_UNLIMITED for amount in (*needed, *volumes)),
-                tuple(nonzero_requests(info.spec).get(name, 0) for name in self._names),
-                usable[number].tobytes(),
-                claims.demands[number].tobytes() if claims else b"",
+            shape = _Shape(
+                added=(*added, *volumes, 0, *(pod_class.default_requests or (0, 0))),
+                needed=tuple(amount or -_UNLIMITED for amount in (*needed, *volumes)),
+                nonzero=tuple(nonzero_requests(info.spec).get(name, 0) for name in self._names),
+                usable=usable[number].tobytes(),
+                demands=claims.demands[number].tobytes() if claims else b"",
+                config=int(scope.config_of[number]),
             )
-            shape_of.append(shapes.setdefault(key, len(shapes)))
+            shape_of.append(shapes.setdefault(shape, len(shapes)))
         self.shape_of: Rows = np.array(shape_of)
-        adds, needs, nonzero = (
-            np.array([key[at] for key in shapes], np.int64).T for at in range(3)
-        )
-        self._added: Int64 = adds[:, self.shape_of].T.copy()
+        self._added: Int64 = np.array([shape.added for shape in shapes], np.int64)
+        needs = np.array([shape.needed for shape in shapes], np.int64).T
         self._needed = [(at, own[_EACH].copy()) for at, own in enumerate(needs) if (own > 0).any()]
-        self._usable = np.array([np.frombuffer(key[3], np.bool_) for key in shapes])
-        self._demands = np.array([np.frombuffer(key[4], np.intp) for key in shapes])
-        self._for_fit = self._scored(config.strategy.resources, nonzero)
-        self._for_balance = self._scored(config.balanced, adds)
-        self._fit_scores = resource_scorer(config.strategy)
-        self._weights = dict(config.weights)
+        self._usable = np.array([np.frombuffer(shape.usable, np.bool_) for shape in shapes])
+        self._demands = np.array([np.frombuffer(shape.demands, np.intp) for shape in shapes])
+        self._config_of = np.array([shape.config for shape in shapes])
+        self._scorers = [_Scorer(config, self._names, list(shapes)) for config in scope.configs]
+        self.kind_of_node = self._node_kinds()
+        """Nodes of one kind have the same scores if they have the same usage."""
         self.empty = self.evaluate(np.arange(len(rows)), self.used)
 
-    def with_pods(self, used: Int64, workloads: Rows, nodes: Rows) -> Int64:
-        """Return the usage [nodes, K] after a pod of each workload is placed on its node."""
-        result = used + self._added.take(workloads, axis=0)
+    def _node_kinds(self) -> Rows:
+        demands = () if self._claims is None else (self._demands,)
+        columns, kinds = (
+            np.vstack((self._allocatable, self._usable, *demands)).T,
+            dict[bytes, int](),
+        )
+        return np.array([kinds.setdefault(column.tobytes(), len(kinds)) for column in columns])
+
+    def with_pods(self, used: Int64, shapes: Rows, nodes: Rows) -> Int64:
+        """Return the usage [nodes, K] after a pod of each shape is placed on its node."""
+        result = used + self._added.take(shapes, axis=0)
         if self._claims is not None:
-            demands = self._claims.demands[workloads, nodes]
-            result[:, _STATE] = self._claims.after(demands, used[:, _STATE])
+            result[:, _STATE] = self._claims.after(self._demands[shapes, nodes], used[:, _STATE])
         return result
 
     def evaluate(self, nodes: Rows, used: Int64, shapes_left: Bool | None = None) -> Scores:
@@ -137,49 +155,69 @@ class Resources:
         if self._claims is not None:
             # No devices are searched for a pod that does not fit anyway.
             fits &= self._claims.fit(self._demands.take(nodes, axis=1) * fits, used[_STATE])
+        totals, usage = allocatable.astype(np.float64), used.astype(np.float64)
         if shapes_left is None:
-            dense: Scores = (self._score(allocatable, used, _EACH) - NO_FIT) * fits + NO_FIT
+            dense = np.empty(fits.shape, np.int16)
+            for config, scorer in enumerate(self._scorers):
+                shapes = np.flatnonzero(self._config_of == config)
+                dense[shapes] = scorer.scores(totals, usage, shapes[_EACH])
+            dense *= fits
             return dense.T.copy()
-        at, shapes = true_cells(fits.T & shapes_left)
         scores = np.full(shapes_left.shape, NO_FIT, np.int16)
-        scores[at, shapes] = self._score(allocatable, used, shapes, at)
+        for config, scorer in enumerate(self._scorers):
+            at, shapes = true_cells(fits.T & shapes_left & (self._config_of == config))
+            scores[at, shapes] = scorer.scores(totals, usage, shapes, at)
         return scores
 
-    def _score(
-        self, allocatable: Int64, used: Int64, shapes: _Index, at: Rows | slice = slice(None)
-    ) -> Scores:
-        totals, usage = allocatable.astype(np.float64), used.astype(np.float64)
 
-        def amounts(scored: Sequence[_Scored]) -> list[ScoredResource]:
+class _Scorer:
+    """NodeResourcesFit and NodeResourcesBalancedAllocation, with the settings of one profile."""
+
+    def __init__(self, config: ScoringConfig, names: list[str], shapes: Sequence[_Shape]) -> None:
+        self._for_fit = _scored(config.strategy.resources, names, [s.nonzero for s in shapes])
+        self._for_balance = _scored(config.balanced, names, [s.added for s in shapes])
+        self._fit_scores = resource_scorer(config.strategy)
+        weights = dict(config.weights)
+        self._fit_weight = weights.get(NodeResourcesFitScore.name, 0)
+        self._balance_weight = weights.get(BalancedAllocation.name, 0)
+
+    def scores(
+        self, totals: Float64, usage: Float64, shapes: Rows, at: Rows | slice = slice(None)
+    ) -> Float64:
+        """Score the nodes `at` some columns of [K, nodes], each for its shape or a column of them."""
+
+        def amounts(scored: Sequence[_Scored], used: Float64) -> list[ScoredResource]:
             result = []
             for resource, requests, weight, is_scalar in scored:
                 requested, total = requests[shapes], totals[resource][at]
                 result.append(
                     ScoredResource(
                         allocatable=total * (requested != 0) if is_scalar else total,
-                        used=usage[resource][at],
+                        used=used[resource][at],
                         requested=requested,
                         weight=weight,
                     )
                 )
             return result
 
-        count = len(usage[0][at])
-        balance = balance_scores(amounts(self._for_balance), count)
-        usage[: len(_DEFAULTED)] += usage[-len(_DEFAULTED) :]
-        fit = self._fit_scores(amounts(self._for_fit), count)
-        scores: Scores = (
-            self._weights.get(NodeResourcesFitScore.name, 0) * fit
-            + self._weights.get(BalancedAllocation.name, 0) * balance
-        ).astype(np.int16)
+        count, with_defaults = len(usage[0][at]), usage.copy()
+        with_defaults[: len(_DEFAULTED)] += usage[-len(_DEFAULTED) :]
+        balance = balance_scores(amounts(self._for_balance, usage), count)
+        fit = self._fit_scores(amounts(self._for_fit, with_defaults), count)
+        scores: Float64 = self._fit_weight * fit + self._balance_weight * balance + 1
         return scores
 
-    def _scored(self, specs: Sequence[ResourceSpec], requests: Int64) -> list[_Scored]:
-        numbers = [self._names.index(spec.name) for spec in specs]
-        return [
-            _Scored(at, requests[at].astype(np.float64), spec.weight, is_scalar_resource(spec.name))
-            for at, spec in zip(numbers, specs, strict=True)
-        ]
+
+def _scored(
+    specs: Sequence[ResourceSpec], names: list[str], requests: Sequence[tuple[int, ...]]
+) -> list[_Scored]:
+    """Return the resources that a plugin scores, given the `requests` [S, K] that it sees."""
+    scored = []
+    for spec in specs:
+        number = names.index(spec.name)
+        requested = np.array([own[number] for own in requests], np.float64)
+        scored.append(_Scored(number, requested, spec.weight, is_scalar_resource(spec.name)))
+    return scored
 
 
 def _claims(scope: Scope) -> "Claims | None":
