@@ -13,7 +13,7 @@ from springtide.engine.placement.classes import bound_holding
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.engine.scheduler.dra.pod_claims import claim_keys
 from springtide.engine.scheduler.framework.default_selector import DefaultSelectors
-from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
+from springtide.engine.scheduler.framework.pod_info import ConstraintScope, referenced_label_keys
 from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
 from springtide.engine.templates.builder import TemplateInputs
 from springtide.engine.templates.daemon_sets import daemon_sets
@@ -84,7 +84,7 @@ def assemble(
         if default_spread_schedulers
         else None
     )
-    label_keys = _label_keys(decoded, pods, pending, defaults)
+    label_keys, scope = _constrained(decoded, pods, pending, defaults)
     # 4. Hold the resources and quota of the placed pods, in one pass: the pods of a large cluster
     # do not fit in the CPU's cache.
     holdings, without_shares = [], []
@@ -162,6 +162,7 @@ def assemble(
         problems=tuple(_with_source(problem, decoded.sources) for problem in problems),
         device_notes=unrecorded_note(unrecorded),
         label_keys=label_keys,
+        constraint_scope=scope,
         defaults=defaults,
         evictable=EvictablePods(
             residents=_assigned_pods(placed, ledger.rows), budgets=decoded.budgets
@@ -242,16 +243,17 @@ def _assigned_pods(placed: Iterable[tuple[Pod, str]], rows: Mapping[str, int]) -
     )
 
 
-def _label_keys(
+def _constrained(
     decoded: DecodedInput,
     pods: Sequence[Pod],
     pending: Sequence[Pod],
     defaults: DefaultSelectors | None,
-) -> frozenset[str] | None:
-    """Return the label keys that inter-pod constraints read, or None if there are none."""
+) -> tuple[frozenset[str] | None, ConstraintScope | None]:
+    """Return the label keys that inter-pod constraints read and the pods that they concern, if any."""
     selectors = () if defaults is None else filter(None, map(defaults.of, pending))
     specs = [*(pod.spec for pod in pods), *(daemon.spec for daemon in decoded.daemon_sets)]
-    return referenced_label_keys(specs, selectors)
+    keys = referenced_label_keys(specs, selectors)
+    return keys, None if keys is None else ConstraintScope(specs)
 
 
 def _with_source(problem: InputProblem, sources: Mapping[str, str]) -> InputProblem:

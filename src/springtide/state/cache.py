@@ -20,7 +20,7 @@ from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scheduler.dra.node_copy import slices_by_node
 from springtide.engine.scheduler.dra.pool_index import PoolIndex
 from springtide.engine.scheduler.framework.default_selector import DefaultSelectors
-from springtide.engine.scheduler.framework.pod_info import referenced_label_keys
+from springtide.engine.scheduler.framework.pod_info import ConstraintScope, referenced_label_keys
 from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
 from springtide.engine.templates.builder import TemplateInputs
 from springtide.model.capacity_request import is_projected
@@ -305,10 +305,12 @@ class ClusterCache:
             if default_spread_schedulers
             else None
         )
+        specs = (*self._constrained_specs, *(daemon.spec for daemon in objects.daemon_sets))
         keys = referenced_label_keys(
-            (*self._constrained_specs, *(daemon.spec for daemon in objects.daemon_sets)),
-            () if defaults is None else filter(None, map(defaults.of, pending)),
+            specs, () if defaults is None else filter(None, map(defaults.of, pending))
         )
+        # The ledger has every value of these keys, so only a new key needs another ledger. A new
+        # selector changes the scope, which lasts for one snapshot.
         if keys is not None and (self._label_keys is None or not keys <= self._label_keys):
             self._label_keys = keys.union(self._label_keys or ())
             self._reset_ledger()
@@ -337,6 +339,7 @@ class ClusterCache:
             denied=tuple(admission.denied.values()),
             problems=tuple(problems),
             label_keys=self._label_keys,
+            constraint_scope=ConstraintScope(specs),
             defaults=defaults,
             evictable=EvictablePods(residents=self._assigned_pods, budgets=objects.budgets),
         )

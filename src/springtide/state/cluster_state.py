@@ -168,6 +168,7 @@ class StateBuilder:
             classifier=PodClassifier(
                 families,
                 keys=snapshot.label_keys,
+                scope=snapshot.constraint_scope,
                 extender_key=clients.pod_key,
                 devices=decoded.device_objects,
                 defaults=snapshot.defaults,

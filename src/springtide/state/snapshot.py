@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scheduler.framework.default_selector import DefaultSelectors
+from springtide.engine.scheduler.framework.pod_info import ConstraintScope
 from springtide.engine.scheduler.preemption import EvictablePods
 from springtide.model.gang import Gang
 from springtide.model.ledger import Ledger
@@ -21,6 +22,7 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     - `blocked`: pods that wait for something other than capacity, with the reason
     - `denied`: manifests that admission would reject, and pods whose claim it would, with the reason
     - `label_keys`: the labels that inter-pod constraints read, or None without any
+    - `constraint_scope`: the pods that those constraints concern
     - `defaults`: the selectors for default topology spread, if it is configured
     - `evictable`: the running pods
     """
@@ -34,6 +36,7 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
     problems: tuple[InputProblem, ...]
     device_notes: tuple[str, ...] = ()
     label_keys: frozenset[str] | None = None
+    constraint_scope: ConstraintScope | None = None
     defaults: DefaultSelectors | None = None
     evictable: EvictablePods
 

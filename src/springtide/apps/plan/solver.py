@@ -9,6 +9,7 @@ from msgspec import UNSET, UnsetType
 
 from springtide.apps.plan.report import OptimizationReport, SchedulingReport
 from springtide.engine.scaleup.expander import Expander
+from springtide.engine.scaleup.plain_devices import with_plain_devices
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, VerifiedPlan
 from springtide.engine.scaleup.planner import plan
 from springtide.engine.scaleup.spare_room import only_count_is_open
@@ -62,7 +63,8 @@ class PlanSolver:
         return result
 
     def _verified(self, inputs: PlanInput) -> ScaleUpPlan:
-        self.scored = self._scored_pods(inputs) if self._verifies else frozenset()
+        replayed = with_plain_devices(inputs) if self._verifies else inputs
+        self.scored = self._scored_pods(replayed) if self._verifies else frozenset()
         if not self.scored:
             return self._best(inputs, lambda packed: VerifiedPlan(plan=packed, packed=packed)).plan
         packed = None if self._counts_nodes else plan(inputs, self._chain)
@@ -77,7 +79,7 @@ class PlanSolver:
         from springtide.state.prediction import scoring_input  # noqa: PLC0415
 
         scoring = scoring_input(self._decoded, self._state)
-        verifier = PlanVerifier(inputs, self._chain, scoring, self.scored)
+        verifier = PlanVerifier(replayed, self._chain, scoring, self.scored)
         verified = verifier.verify(packed) if packed else self._best(inputs, verifier.verify)
         if verified.pods:
             self.scheduling = scheduling_report(verified, verifier)

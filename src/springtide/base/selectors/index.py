@@ -1,6 +1,6 @@
 """Indexes that spare testing each of thousands of selectors against thousands of label sets.
 
-Both return candidates, in order of insertion, which the caller must still test.
+The indexes return candidates, in order of insertion, which the caller must still test.
 """
 
 from collections.abc import Iterable, Iterator, Mapping
@@ -31,6 +31,23 @@ class SelectorIndex:
 
     def candidates(self, labels: Iterable[_Label]) -> list[int]:
         return sorted([*self._others, *_members(labels, self._by_label)])
+
+
+class SelectorSet:
+    """Tells whether some labels make a difference to any of many selectors."""
+
+    def __init__(self, selectors: Iterable[Selector]) -> None:
+        self._selectors = list(dict.fromkeys(selectors))
+        self._index = SelectorIndex(self._selectors)
+        self._selects_unlabelled = self._selects({})
+
+    def ignores(self, labels: Mapping[str, str]) -> bool:
+        """Return whether no selector matches these labels, and none would without them."""
+        return not (self._selects_unlabelled or self._selects(labels))
+
+    def _selects(self, labels: Mapping[str, str]) -> bool:
+        candidates = self._index.candidates(labels.items())
+        return any(self._selectors[number].matches(labels) for number in candidates)
 
 
 class LabelSetIndex:

@@ -6,7 +6,7 @@ are cached per class.
 Fields that only scores read do not split classes.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from functools import lru_cache
 from itertools import groupby
 from operator import attrgetter
@@ -23,7 +23,7 @@ from springtide.engine.placement.kubelet import kubelet_amounts, kubelet_resourc
 from springtide.engine.placement.quota import is_limited
 from springtide.engine.scheduler.framework.default_selector import DefaultSelectors
 from springtide.engine.scheduler.framework.nonzero_requests import nonzero_surplus
-from springtide.engine.scheduler.framework.pod_info import PodInfo, build_pod_info
+from springtide.engine.scheduler.framework.pod_info import ConstraintScope, PodInfo, build_pod_info
 from springtide.engine.scheduler.framework.requests import (
     SPEC_CACHE_ENTRIES,
     held_requests,
@@ -120,10 +120,10 @@ class PodClassifier:
     """Maps pods to interned classes.
 
     `keys` are the labels used by inter-pod constraints; with None, namespaces and labels do not
-    split classes. `devices` resolves DRA claims. Without `extender_key`, scheduler extenders are
-    not called. `defaults` supplies default spread selectors. `device_model` selects each pod's
-    device model; the default is HAMi's. `checks_kubelet` is for ledgers that hold the requests of all
-    bound pods.
+    split classes. With a `scope`, they split only the classes of the pods in it. `devices` resolves
+    DRA claims. Without `extender_key`, scheduler extenders are not called. `defaults` supplies
+    default spread selectors. `device_model` selects each pod's device model; the default is HAMi's.
+    `checks_kubelet` is for ledgers that hold the requests of all bound pods.
     """
 
     def __init__(
@@ -131,6 +131,7 @@ class PodClassifier:
         families: Mapping[str, DeviceFamily],
         *,
         keys: frozenset[str] | None = None,
+        scope: ConstraintScope | None = None,
         devices: DraObjects | None = None,
         extender_key: Callable[[Pod], str] | None = None,
         defaults: DefaultSelectors | None = None,
@@ -144,6 +145,8 @@ class PodClassifier:
         self._quotas = quotas
         self._devices = devices
         self._keys = keys
+        # A default selector is known only once its pod is classified, so no scope has it.
+        self._scope = scope if defaults is None else None
         self._extender_key = extender_key
         self._defaults = defaults
         self._annotations = sorted(
@@ -172,7 +175,7 @@ class PodClassifier:
         relevant = self._relevant_annotations(annotations) if annotations else ()
         info = build_pod_info(
             pod,
-            with_identity=self.has_inter_pod_rules,
+            with_identity=self._needs_identity(pod),
             keys=self._keys,
             devices=self._devices,
             default_selector=None if self._defaults is None else self._defaults.of(pod),
@@ -202,6 +205,31 @@ class PodClassifier:
     def classify_copies(self, pods: Iterable[Pod], copy: Callable[[Pod], Pod]) -> Iterator[PodRun]:
         """Yield the pods in order, with the class of their copies, which must have no node."""
         return _runs(pods, _COPY_KEY, lambda pod: self.class_of(copy(pod)))
+
+    def with_plain_devices(self, classes: Container[PodClass]) -> "PodClassifier":
+        """Return a classifier for which the pods of these classes request ordinary resources."""
+
+        def device_model(pod: Pod) -> DeviceModel:
+            pod_class = self.classify(pod)
+            model = pod_class.info.device_model
+            return (
+                DeviceModel(is_plain=True, counted=model.counted) if pod_class in classes else model
+            )
+
+        return PodClassifier(
+            self._families,
+            keys=self._keys,
+            scope=self._scope,
+            devices=self._devices,
+            extender_key=self._extender_key,
+            defaults=self._defaults,
+            quotas=self._quotas,
+            device_model=device_model,
+            checks_kubelet=self._checks_kubelet,
+        )
+
+    def _needs_identity(self, pod: Pod) -> bool:
+        return self.has_inter_pod_rules and (self._scope is None or self._scope.includes(pod))
 
     def _relevant_annotations(self, annotations: Mapping[str, str]) -> tuple[tuple[str, str], ...]:
         return tuple(

@@ -5,7 +5,7 @@ their own, which has room for only the running pods that can affect the pods bei
 """
 
 from collections import defaultdict
-from collections.abc import Container, Iterable
+from collections.abc import Container, Hashable, Iterable, Sequence
 from functools import cached_property
 from typing import Final
 
@@ -14,12 +14,13 @@ import numpy as np
 from msgspec.structs import replace
 
 from springtide.base.selectors import compile_selector
-from springtide.base.selectors.index import LabelSetIndex, SelectorIndex
+from springtide.base.selectors.index import LabelSetIndex, SelectorIndex, SelectorSet
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.scoring_input import ScoringInput
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scheduler.scoring.config import ScoringConfig
 from springtide.engine.scheduler.scoring.dynamic_resources import DynamicResourcesScore
+from springtide.engine.scheduler.scoring.image_locality import listed_bytes
 from springtide.engine.scheduler.scoring.pod_info import ScoringPodInfo
 from springtide.engine.scheduler.scoring.runner import NodeScores, ScoreRunner
 from springtide.model.affinity_terms import resolve_weighted_terms
@@ -54,15 +55,36 @@ class PodScorer:
         self._runners: dict[str, ScoreRunner] = {}
 
     def workloads(self, pods: Iterable[tuple[Pod, PodClass]]) -> list[Workload]:
-        """Group pods by class and controller, in the order of their first pods."""
-        workloads: dict[tuple[object, ...], Workload] = {}
+        """Group the pods that the scheduler treats alike, in the order of their first pods.
+
+        A controller matters only to the rules between pods. So the pods that no rule concerns,
+        such as those of many small Jobs, are grouped by their requests alone.
+        """
+        replicas: dict[tuple[PodClass, Hashable], list[Pod]] = defaultdict(list)
         for pod, pod_class in pods:
             origin = pod.owner or select_labels(pod, None)
-            key = (pod_class, pod.namespace, origin, pod.preferences)
+            replicas[pod_class, (pod.namespace, origin, pod.preferences)].append(pod)
+        rules = [list(self._scoring.rule_selectors(own[0])) for own in replicas.values()]
+        selectors = SelectorSet(selector for own in rules for selector, _ in own)
+        workloads: dict[Hashable, Workload] = {}
+        for ((pod_class, controller), own), own_rules in zip(replicas.items(), rules, strict=True):
+            first = own[0]
+            key: Hashable = pod_class, controller
+            is_selected = not selectors.ignores(first.labels)
+            if not (own_rules or is_selected or self._running_pods.that_may_select(first)):
+                key = self._anonymous_key(pod_class, own)
             if key not in workloads:
-                workloads[key] = self._workload(pod, pod_class)
-            workloads[key].pods.append(pod)
+                workloads[key] = self._workload(first, pod_class)
+            workloads[key].pods.extend(own)
         return list(workloads.values())
+
+    def _anonymous_key(self, pod_class: PodClass, replicas: Sequence[Pod]) -> Hashable:
+        preferences, ledger = replicas[0].preferences, self._tables.ledger
+        # An image that no node has scores nowhere, whatever its name.
+        images = tuple(name if listed_bytes(name, ledger) else "" for name in preferences.images)
+        # A pod's priority decides its turn only once it is in the scheduler's queue.
+        is_queued = all(pod.scheduled_reason for pod in replicas)
+        return self._tables.shared_class(pod_class), preferences.nodes, images, is_queued
 
     def index(self, workloads: Iterable[Workload], rows_max: int) -> PodLabelIndex:
         """Index the running pods that affect the scores of these workloads."""

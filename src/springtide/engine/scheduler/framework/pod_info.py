@@ -4,14 +4,17 @@ Equal values give equal filter results, so they serve as cache keys.
 """
 
 from collections.abc import Iterable
+from contextlib import suppress
+from functools import cached_property
 
 import msgspec
 
-from springtide.base.selectors import Selector
+from springtide.base.selectors import MalformedSelectorError, Selector, compile_selector
+from springtide.base.selectors.index import SelectorSet
 from springtide.engine.scheduler.dra.pod_claims import ResolvedClaims, resolve_claims
 from springtide.model.device_model import HAMI_MODEL, DeviceModel
 from springtide.model.pod import Pod, PodSpec
-from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS
+from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS, InterPodConstraints
 from springtide.model.pod_label_index import select_labels
 from springtide.model.resource_claims import DraObjects
 from springtide.model.volumes import ClaimVolume, EphemeralVolume
@@ -80,16 +83,45 @@ def referenced_label_keys(
     `selectors` are those of default spread constraints.
     """
     selected = {requirement.key for selector in selectors for requirement in selector.requirements}
-    constraints = {
-        id(spec.neighbours): spec.neighbours
-        for spec in specs
-        if spec.neighbours is not NO_INTER_POD_CONSTRAINTS
-    }
-    excluding = [rules for rules in constraints.values() if rules.may_exclude]
+    excluding = _excluding_constraints(specs)
     if not excluding and not selected:
         return None
     return frozenset(selected.union(key for rules in excluding for key in rules.label_keys()))
 
 
 def has_inter_pod_constraints(specs: Iterable[PodSpec]) -> bool:
-    return referenced_label_keys(specs) is not None
+    return bool(_excluding_constraints(specs))
+
+
+class ConstraintScope:
+    """The pods that the inter-pod constraints of some specs concern.
+
+    To the filters, all other pods are the same in any namespace and under any labels.
+    """
+
+    def __init__(self, specs: Iterable[PodSpec]) -> None:
+        self._constraints = _excluding_constraints(specs)
+
+    def includes(self, pod: Pod) -> bool:
+        """Return whether the pod has a constraint, or one of the others may select it."""
+        return pod.spec.neighbours.may_exclude or not self._selectors.ignores(pod.labels)
+
+    @cached_property
+    def _selectors(self) -> SelectorSet:
+        selectors = []
+        for rules in self._constraints:
+            terms = (*rules.affinity, *rules.anti_affinity)
+            for selector in (*(t.selector for t in terms), *(s.selector for s in rules.spread)):
+                # A malformed selector rejects its own pod, and selects no other.
+                with suppress(MalformedSelectorError):
+                    selectors.append(compile_selector(selector))
+        return SelectorSet(selectors)
+
+
+def _excluding_constraints(specs: Iterable[PodSpec]) -> list[InterPodConstraints]:
+    constraints = {
+        id(spec.neighbours): spec.neighbours
+        for spec in specs
+        if spec.neighbours is not NO_INTER_POD_CONSTRAINTS
+    }
+    return [rules for rules in constraints.values() if rules.may_exclude]
