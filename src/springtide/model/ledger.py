@@ -32,6 +32,7 @@ from springtide.model.resources import AmountList, amount_list
 from springtide.model.volumes import DiskVolume
 
 INITIAL_ROWS = 64
+COPIED_NODES_MAX: Final = 4096
 
 VACANT_NODE: Final = Node(name="")
 """The placeholder in a vacant row; it has no capacity."""
@@ -122,6 +123,7 @@ class Ledger:
         self.quotas = QuotaTracker()
         self.changes = ChangeLog()
         self._shadowed_rows: dict[int, int] = {}
+        self._copied: dict[int, tuple[Node, int]] = {}
 
     # Nodes
 
@@ -192,12 +194,23 @@ class Ledger:
         self.unschedulable[row] = node.is_unschedulable
         self.is_template[row] = name not in {"", node.name}
         self.taintset[row] = self.taintsets.code(node.taints)
-        self.labelset[row] = self.labelsets.code(labels_without_hostname(node))
+        self.labelset[row] = self._labelset_of(node, is_copy=bool(name))
         self.imageset[row] = self.imagesets.code(node.images)
         self.resources.set_row(row, amount_list(node.allocatable))
         for family, inventory in inventories.items():
             self.device_columns(family).set_row(row, inventory)
         self.changes.append(row)
+
+    def _labelset_of(self, node: Node, *, is_copy: bool) -> int:
+        """Return the code of a node's labels. A template is copied many times, so its code is kept."""
+        if known := self._copied.get(id(node)):
+            return known[1]
+        code = self.labelsets.code(labels_without_hostname(node))
+        if is_copy:
+            if len(self._copied) >= COPIED_NODES_MAX:
+                self._copied.clear()
+            self._copied[id(node)] = node, code
+        return code
 
     def _clear_node(self, row: int) -> None:
         """Remove a row's name mapping and devices."""

@@ -17,10 +17,10 @@ from springtide.engine.cost.problem import NodeSupply, PackingProblem
 from springtide.engine.cost.search import find_packing
 from springtide.engine.cost.supply import cluster_limits, priced_templates, supply_of
 from springtide.engine.placement.classes import PodClass, without_constraints
+from springtide.engine.scaleup.batch_rules import has_exclusive_volumes
 from springtide.engine.scaleup.batches import PodBatch, batch_pods
 from springtide.engine.scaleup.components import part_of
 from springtide.engine.scaleup.estimation_context import EstimationContext, prepare_estimates
-from springtide.engine.scaleup.estimator import has_exclusive_volumes
 from springtide.engine.scaleup.expander import Expander
 from springtide.engine.scaleup.plan_types import NodeLayout, PlanInput, ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.planner import plan

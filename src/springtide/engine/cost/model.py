@@ -24,10 +24,11 @@ from springtide.engine.cost.problem import Floats, NodeSupply, NodeType, Packing
 from springtide.engine.devices.family import PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scaleup.batch_rules import has_exclusive_volumes
 from springtide.engine.scaleup.batches import PodBatch
 from springtide.engine.scaleup.device_states import FREE
 from springtide.engine.scaleup.estimation_context import EstimationContext
-from springtide.engine.scaleup.estimator import distinguishes_nodes, has_exclusive_volumes
+from springtide.engine.scaleup.estimator import distinguishes_nodes
 from springtide.engine.scaleup.plan_types import NodeLayout, PodAssignment
 from springtide.model.device import Device, DeviceShare, DeviceView
 from springtide.model.pod import Pod

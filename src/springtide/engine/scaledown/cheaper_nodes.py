@@ -6,7 +6,7 @@ from typing import Final
 
 from springtide.engine.placement.account import by_falling_size
 from springtide.engine.placement.classes import held_amounts
-from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.result import holding_of
 from springtide.engine.scaledown.consolidation import (
     ExtraCheck,
     atomic_unit,
@@ -14,7 +14,7 @@ from springtide.engine.scaledown.consolidation import (
     check_node,
 )
 from springtide.engine.scaledown.removal import RemovalSimulator
-from springtide.engine.scaleup.estimation_context import prepare_estimate
+from springtide.engine.scaleup.estimation_context import prepare_estimate, with_rejections
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.node import Node
@@ -128,14 +128,14 @@ def _holds_all(
     runs = list(simulator.classify(pods))
     with overlay.trial():
         simulator.cordon(name)
-        context = prepare_estimate(template, tables, overlay, [pod_class for pod_class, _ in runs])
-        if any(context.rejections.values()):
-            return False
-        row = context.add(f"replacement-of-{name}")
-        for pod_class, replicas in runs:
-            for pod in replicas:
-                placement = tables.place(pod_class, row)
-                if not isinstance(placement, Placement):
-                    return False
-                overlay.hold(holding_of(f"replacement-of-{pod.uid}", pod_class, placement))
-    return True
+        context = prepare_estimate(template, tables, overlay, ())
+        # Most trials fail at one of the first pods, so the pods come before the checks of a launch.
+        with overlay.trial():
+            row = context.add(f"replacement-of-{name}")
+            for pod_class, replicas in runs:
+                for pod in replicas:
+                    if not (placement := tables.fit(pod_class, row)):
+                        return False
+                    overlay.hold(holding_of(f"replacement-of-{pod.uid}", pod_class, placement))
+        (context,) = with_rejections([context], [pod_class for pod_class, _ in runs])
+        return not any(context.rejections.values())

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from springtide.engine.placement.components import split_pods
 from springtide.engine.placement.scoring_input import ScoringInput
-from springtide.engine.scaleup.estimation_context import prepare_estimates
+from springtide.engine.scaleup.estimation_context import add_templates, prepare_estimates
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan
 from springtide.engine.scaleup.quotas import shared_quotas
 from springtide.engine.templates.builder import NodeTemplate
@@ -24,10 +24,8 @@ def split_input(
     templates = [s.template for s in inputs.groups if isinstance(s.template, NodeTemplate)]
     quotas = (*inputs.bounds.quotas, *shared_quotas(sized.group for sized in inputs.groups))
     with overlay.trial():
-        by_row = {
-            context.add(context.template.node.name): context.template
-            for context in prepare_estimates(templates, inputs.tables, overlay, ())
-        }
+        rows = add_templates(prepare_estimates(templates, inputs.tables, overlay, ()))
+        by_row = dict(zip(rows, templates, strict=True))
         limits = [[row for row in by_row if quota.covers(by_row[row].node)] for quota in quotas]
         if inputs.bounds.nodes_total_max:
             limits.append(list(by_row))

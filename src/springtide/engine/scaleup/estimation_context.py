@@ -1,6 +1,6 @@
 """Prepares an estimate by evaluating pod classes on an empty template node."""
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -24,15 +24,19 @@ from springtide.engine.scheduler.framework.volume_binding import VolumeBinding
 from springtide.engine.scheduler.framework.volume_zone import VolumeZone
 from springtide.engine.templates import launch
 from springtide.engine.templates.builder import NodeTemplate
+from springtide.model.columns import Interner
 from springtide.model.device import DeviceView, Inventory, without_device_ids
 from springtide.model.ledger import Holding
+from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.overlay import Overlay
 from springtide.model.pod_label_index import to_indexed_pod
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import HeldClaim
+from springtide.model.resources import amount_list
 
 _LABEL_RULES: Final = frozenset({NodeAffinity.name, VolumeBinding.name, VolumeZone.name})
-_TEMPLATE_RULES: Final = frozenset({TaintToleration.name, NodeAffinity.name, NodeResourcesFit.name})
+_POOL_RULES: Final = frozenset({TaintToleration.name, NodeAffinity.name})
+_TEMPLATE_RULES: Final = _POOL_RULES | {NodeResourcesFit.name}
 """The filters whose rejections of an empty node depend on nothing but its template."""
 
 
@@ -63,16 +67,42 @@ class EstimationContext(msgspec.Struct, frozen=True, kw_only=True):
     def name(self, index: int) -> str:
         return f"{self.template.node.name}-e-{index}"
 
+    def free(self) -> dict[str, int]:
+        """Return what the template's pods leave of each resource that it has."""
+        free = {name: n for name, n in amount_list(self.template.node.allocatable) if n}
+        for holding in self.holdings:
+            for name, amount in holding.amounts:
+                if name in free:
+                    free[name] -= amount
+        return free
+
     def add(self, name: str) -> int:
         """Add a copy of the template with its pods to the overlay and return its row."""
-        template = self.template
-        row = self.overlay.add_node(template.node, dict(template.inventories), name=name)
-        for holding in self.holdings:
-            uses = template.device_uses.get(holding.uid, ())
-            claims = tuple(HeldClaim("", copy_allocation(allocation, name)) for allocation in uses)
-            copied = replace(holding, row=row, uid=f"{name}/{holding.uid}", device_claims=claims)
-            self.overlay.hold(copied)
+        row, holdings = _add_node(self, name)
+        for holding in holdings:
+            self.overlay.hold(holding)
         return row
+
+
+def add_templates(contexts: Sequence[EstimationContext]) -> list[int]:
+    """Add one copy of each template under its own name, in bulk, and return the rows."""
+    added = [_add_node(context, context.template.node.name) for context in contexts]
+    if added:
+        contexts[0].overlay.hold_all([holding for _, own in added for holding in own])
+    return [row for row, _ in added]
+
+
+def _add_node(context: EstimationContext, name: str) -> tuple[int, list[Holding]]:
+    """Add a copy of the template. Return its row, and the holdings that its pods still need."""
+    template = context.template
+    row = context.overlay.add_node(template.node, dict(template.inventories), name=name)
+    copies = []
+    for pod, holding in zip(template.pods, context.holdings, strict=True):
+        claims: tuple[HeldClaim, ...] = ()
+        if uses := template.device_uses.get(pod.uid):
+            claims = tuple(HeldClaim("", copy_allocation(allocation, name)) for allocation in uses)
+        copies.append(replace(holding, row=row, uid=f"{name}/{pod.uid}", device_claims=claims))
+    return row, copies
 
 
 DeviceStateCache = dict[tuple[tuple[str, Inventory], ...], DeviceStateGraph]
@@ -105,6 +135,7 @@ def prepare_estimates(
         or has_constrained_pods(templates)
     )
     cache: DeviceStateCache = {}
+    known: dict[Hashable, Holding] = {}
     contexts = [
         EstimationContext(
             template=template,
@@ -112,11 +143,11 @@ def prepare_estimates(
             overlay=overlay,
             devices=_states(template, tables, cache),
             rejections={},
-            holdings=_template_holdings(template, needs_pod_index=needs_pod_index),
+            holdings=_template_holdings(template, known, needs_pod_index=needs_pod_index),
         )
         for template in templates
     ]
-    return with_rejections(contexts, pod_classes)
+    return with_rejections(contexts, pod_classes) if pod_classes else contexts
 
 
 def has_constrained_pods(templates: Iterable[NodeTemplate]) -> bool:
@@ -139,7 +170,7 @@ def with_rejections(
     tables, known = contexts[0].tables, contexts[0].rejections
     is_shared = has_constrained_pods(context.template for context in contexts)
     with contexts[0].overlay.trial():
-        rows = [context.add(context.template.node.name) for context in to_evaluate.values()]
+        rows = add_templates(list(to_evaluate.values()))
         affected = dict.fromkeys(c for c in classes if is_shared or is_affected_by(rows, c, tables))
         together = [item for item in classes if item not in affected or item not in known]
         results = _rejections(list(to_evaluate.values()), rows, together)
@@ -164,12 +195,54 @@ def _rejections(
 ) -> list[dict[PodClass, Rejection | None]]:
     """Return for each template the results on its copy, except those that are settled."""
     results: list[dict[PodClass, Rejection | None]] = [{} for _ in contexts]
-    contexts[0].tables.prefetch(classes)
+    tables, kinds = contexts[0].tables, dict[frozenset[str] | None, Sequence[int]]()
+    tables.prefetch(classes)
     for pod_class in classes:
-        for context, row, own in zip(contexts, rows, results, strict=True):
-            if not _is_settled(context, pod_class):
-                own[pod_class] = _rejection(context, pod_class, row)
+        keys = _selector_keys(pod_class, tables)
+        if keys not in kinds:
+            kinds[keys] = _kinds(contexts, keys)
+        # Most templates are of pools that the class does not tolerate or select.
+        by_kind: dict[int, Rejection] = {}
+        for context, row, kind, own in zip(contexts, rows, kinds[keys], results, strict=True):
+            if context.rejections and _is_settled(context, pod_class):
+                continue
+            if (rejection := by_kind.get(kind)) is None:
+                rejection = _rejection(context, pod_class, row)
+                if rejection is not None and rejection.rule in _POOL_RULES:
+                    by_kind[kind] = rejection
+            own[pod_class] = rejection
     return results
+
+
+def _selector_keys(pod_class: PodClass, tables: ClassTables) -> frozenset[str] | None:
+    """Return the labels by which a class selects nodes, or None if more than their values matter."""
+    spec, enforced = pod_class.info.spec, tables.framework_of(pod_class).config.added_node_terms
+    terms = (*(spec.required_node_terms or ()), *(enforced or ()))
+    keys = {key for key, _ in spec.node_selector}
+    keys.update(expression.key for term in terms for expression in term.expressions)
+    # Whether an agent may add a label later depends on the node's accelerators.
+    if any(key.startswith(launch.DISCOVERED_PREFIXES) for key in keys):
+        return None
+    return None if any(term.fields for term in terms) else frozenset(keys)
+
+
+def _kinds(contexts: Sequence[EstimationContext], keys: frozenset[str] | None) -> Sequence[int]:
+    """Number the templates. Those with one number have the same taints and values of these labels."""
+    if keys is None or HOSTNAME_LABEL in keys:
+        return range(len(contexts))
+    kinds, nodes = Interner[Hashable](), (context.template for context in contexts)
+    return [
+        kinds.code(
+            template.node.name
+            if launch.needs_request(template)
+            else (
+                template.node.taints,
+                template.node.is_unschedulable,
+                *map(template.node.labels.get, keys),
+            )
+        )
+        for template in nodes
+    ]
 
 
 def _with_guarantees(
@@ -204,12 +277,20 @@ def _with_guarantees(
     return replace(context, rejections={**context.rejections, **rejections})
 
 
-def _template_holdings(template: NodeTemplate, *, needs_pod_index: bool) -> tuple[Holding, ...]:
+def _template_holdings(
+    template: NodeTemplate, known: dict[Hashable, Holding], *, needs_pod_index: bool
+) -> tuple[Holding, ...]:
     """Return the holdings of a template's pods, indexing their labels only if needed."""
-    return tuple(
-        bound_holding(pod, 0, indexed_pod=to_indexed_pod(pod) if needs_pod_index else None)
-        for pod in template.pods
-    )
+    holdings = []
+    for pod in template.pods:
+        # The expected pods of a DaemonSet differ only in their names, which only volumes read.
+        is_expected = pod.owner is None and not (pod.node_name or pod.spec.volumes)
+        key = (id(pod.spec), id(pod.labels), pod.namespace) if is_expected else id(pod)
+        if key not in known:
+            indexed_pod = to_indexed_pod(pod) if needs_pod_index else None
+            known[key] = bound_holding(pod, 0, indexed_pod=indexed_pod)
+        holdings.append(known[key])
+    return tuple(holdings)
 
 
 def _states(

@@ -16,16 +16,15 @@ from springtide.base.resource_names import CPU, MEMORY
 from springtide.base.selectors import MalformedSelectorError, compile_selector
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaleup.batch_packer import BatchPacker
+from springtide.engine.scaleup.batch_rules import BatchRules
 from springtide.engine.scaleup.batches import PodBatch, sort_by_size
 from springtide.engine.scaleup.estimation_context import DeviceTotals, EstimationContext
 from springtide.engine.scaleup.limits import EstimationLimiter
 from springtide.engine.scaleup.sequential_packer import SequentialPacker, reads_node_names
-from springtide.engine.scheduler.framework.volume_restrictions import restricted_disks
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.pod import Pod
 from springtide.model.pod_affinity import AffinityTerm
 from springtide.model.resources import Amounts, amounts
-from springtide.model.storage import READ_WRITE_ONCE_POD, StorageObjects
 
 
 class NewNode(msgspec.Struct, frozen=True):
@@ -62,8 +61,12 @@ def estimate(
     limiter: EstimationLimiter,
     *,
     fastpath: bool = False,
+    rules: BatchRules | None = None,
 ) -> NodeEstimate:
-    """Estimate how many copies of the template node the batches need."""
+    """Estimate how many copies of the template node the batches need.
+
+    The estimates of several templates may share the `rules` of these batches and more.
+    """
     limiter.reset()
     order = sort_by_size(batches, amounts(context.template.node.allocatable))
     fast: PodBatch | None = None
@@ -74,14 +77,9 @@ def estimate(
         fast = best_for_fastpath(order, amounts(context.template.node.capacity))
         if fast is not None:
             order = [batch for batch in order if batch is not fast] + [fast]
-    storage = context.tables.framework.storage
-    is_sequential = is_quota_limited or any(
-        distinguishes_nodes(batch.pod_class)
-        or has_exclusive_volumes(batch.pod_class, storage)
-        or context.tables.claims_devices(batch.pod_class)
-        for batch in batches
-    )
-    packer = SequentialPacker(context) if is_sequential else BatchPacker(context)
+    rules = rules or BatchRules(batches, context.tables)
+    is_sequential = is_quota_limited or rules.need_filters(batches, context)
+    packer = SequentialPacker(context) if is_sequential else BatchPacker(context, rules)
     is_within_limit = True
     for batch in order:
         rest = packer.place_on_added(batch)
@@ -97,14 +95,6 @@ def estimate(
 def distinguishes_nodes(pod_class: PodClass) -> bool:
     """Return whether node names or other pods make template copies differ for the class."""
     return reads_node_names(pod_class) or pod_class.info.has_pod_constraints
-
-
-def has_exclusive_volumes(pod_class: PodClass, storage: StorageObjects | None) -> bool:
-    """Return whether pods of the class can conflict over a shared disk or claim."""
-    claims = storage.claims if storage is not None else {}
-    return bool(restricted_disks(pod_class.disks)) or any(
-        READ_WRITE_ONCE_POD in claims[key].access_modes for key in pod_class.claims if key in claims
-    )
 
 
 def _build_estimate(

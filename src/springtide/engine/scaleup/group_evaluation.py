@@ -4,7 +4,7 @@ Results are cached as long as no placement can change them.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Final
 
 import numpy as np
@@ -14,6 +14,7 @@ from springtide.engine.placement.account import Account
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.quota import QuotaShortage
 from springtide.engine.placement.quota_shortage import quota_shortages
+from springtide.engine.scaleup.batch_rules import BatchRules
 from springtide.engine.scaleup.batches import PodBatch, batch_pods
 from springtide.engine.scaleup.causes import constraint_cause, holder_cause
 from springtide.engine.scaleup.decision import skip_reason
@@ -35,6 +36,7 @@ from springtide.engine.scaleup.quotas import CapacityTracker
 from springtide.engine.scaleup.unschedulable import (
     LIMIT,
     GroupEvaluation,
+    GroupRejections,
     UnschedulablePods,
     explain_unschedulable,
 )
@@ -47,8 +49,6 @@ from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
 ROUNDS_MAX: Final = 1024
-UNLIMITED: Final = Rejection(rule=LIMIT, reasons=())
-"""Placeholder for a group whose limits have not been evaluated."""
 
 
 class GroupEvaluator:
@@ -132,7 +132,7 @@ class GroupEvaluator:
             pending=remaining,
             tracker=self._state.tracker,
             node_count=self._node_count(),
-            estimator=self._estimate,
+            estimator=partial(self._estimate, BatchRules(remaining, self._tables)),
             bounds=self._inputs.bounds,
             options=self._inputs.options,
         )
@@ -156,16 +156,20 @@ class GroupEvaluator:
             pending=remaining,
             tracker=CapacityTracker(()),
             node_count=0,
-            estimator=self._estimate_upcoming,
+            estimator=partial(self._estimate_upcoming, BatchRules(remaining, self._tables)),
         )
 
     def _estimate_upcoming(
-        self, candidate: CandidateGroup, batches: Sequence[PodBatch], _: Sequence[CandidateGroup]
+        self,
+        rules: BatchRules,
+        candidate: CandidateGroup,
+        batches: Sequence[PodBatch],
+        _: Sequence[CandidateGroup],
     ) -> NodeEstimate:
         unused = EstimationThreshold(candidate.group.max_size - candidate.size)
         limiter = EstimationLimiter([unused], self._inputs.clock)
         with self._overlay.trial():
-            return estimate(batches, self.contexts[candidate.group.name], limiter)
+            return estimate(batches, self.contexts[candidate.group.name], limiter, rules=rules)
 
     def _node_count(self) -> int:
         """Return the size of the cluster, including requested nodes that are not in the ledger."""
@@ -192,6 +196,7 @@ class GroupEvaluator:
 
     def _estimate(
         self,
+        rules: BatchRules,
         candidate: CandidateGroup,
         batches: Sequence[PodBatch],
         similar: Sequence[CandidateGroup],
@@ -212,11 +217,25 @@ class GroupEvaluator:
             candidate, similar, bounds=bounds, node_count=count, clock=self._inputs.clock
         )
         with self._overlay.trial():
-            result = estimate(batches, self.contexts[candidate.group.name], limiter)
+            result = estimate(batches, self.contexts[candidate.group.name], limiter, rules=rules)
         self._estimates[key] = result
         return result
 
-    def group_results(
+    def count_rejections(self, batches: Sequence[PodBatch]) -> GroupRejections:
+        """Return each group's rejections with the number of pods affected, the most frequent first."""
+        if not batches:
+            return ()
+        by_group = []
+        for sized in self._inputs.groups:
+            counts: dict[Rejection, int] = {}
+            for batch in batches:
+                if (rejection := self._rejection(sized, batch.pod_class)) is not None:
+                    counts[rejection] = counts.get(rejection, 0) + len(batch.pods)
+            ranked = sorted(counts.items(), key=lambda entry: -entry[1])
+            by_group.append((sized.group.name, tuple(ranked)))
+        return tuple(by_group)
+
+    def _group_results(
         self, pod_class: PodClass, limits: Mapping[str, Rejection]
     ) -> list[GroupEvaluation]:
         """Return each group's filter result for the class, with its scale-up limit."""
@@ -225,7 +244,7 @@ class GroupEvaluator:
                 name=sized.group.name,
                 template=sized.template,
                 rejection=self._rejection(sized, pod_class),
-                limit=limits.get(sized.group.name, UNLIMITED),
+                limit=limits[sized.group.name],
             )
             for sized in self._inputs.groups
         ]
@@ -233,10 +252,13 @@ class GroupEvaluator:
     def explain(self, batch: PodBatch, limits: Mapping[str, Rejection]) -> UnschedulablePods:
         """Explain why a batch fits neither existing nor new nodes."""
         pod_class, evictable = batch.pod_class, self._inputs.evictable
+        results = self._group_results(pod_class, limits)
+        if not self._inputs.explains:
+            return explain_unschedulable(batch, results, (), message="")
         existing = ExistingRows(overlay=self._overlay, below=self._existing, evictable=evictable)
         explained = explain_unschedulable(
             batch,
-            self.group_results(pod_class, limits),
+            results,
             self._tables.histogram(pod_class, below=self._existing),
             message=failed_scheduling_message(
                 batch.first, pod_class, tables=self._tables, existing=existing

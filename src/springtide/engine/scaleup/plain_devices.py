@@ -11,7 +11,7 @@ from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.components import usable_rows
 from springtide.engine.placement.plain_nodes import is_plain
 from springtide.engine.placement.tables import ClassTables
-from springtide.engine.scaleup.estimation_context import prepare_estimates
+from springtide.engine.scaleup.estimation_context import add_templates, prepare_estimates
 from springtide.engine.scaleup.plan_types import PlanInput
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.overlay import Overlay
@@ -26,8 +26,7 @@ def with_plain_devices(inputs: PlanInput) -> PlanInput:
         return inputs
     overlay = Overlay(tables.ledger)
     with overlay.trial():
-        for context in prepare_estimates(_hami_templates(inputs), tables, overlay, ()):
-            context.add(context.template.node.name)
+        add_templates(prepare_estimates(_hami_templates(inputs), tables, overlay, ()))
         plain = {pod_class for pod_class in classes if not _reaches_hami(pod_class, tables)}
     return replace(inputs, classifier=classifier.with_plain_devices(plain)) if plain else inputs
 

@@ -80,6 +80,8 @@ class PlanInput(msgspec.Struct, frozen=True, kw_only=True):
     daemon_sets: Sequence[DaemonSet] = ()
     is_steered: bool = False
     """Small pods will be kept off the cards that the plan has for large ones."""
+    explains: bool = True
+    """Whether anyone reads why pods are left out, or how often the plan holds. Both take long."""
 
 
 class PlanStep(msgspec.Struct, frozen=True, kw_only=True):

@@ -54,7 +54,6 @@ from springtide.engine.scaleup.unschedulable import (
     LIMIT,
     GroupRejections,
     UnschedulablePods,
-    count_rejections,
 )
 from springtide.engine.scaleup.unsteered import unplaced_without_hints
 from springtide.engine.scaleup.zone_conflicts import groups_in_the_way, has_zonal_terms
@@ -218,11 +217,8 @@ class _Planner:
         # places any of these pods.
         batches = batch_pods(unplaced, classifier)
         self.evaluator.evaluate(batch.first for batch in batches)
-        if self.group_rejections is None:
-            evaluated = [
-                (batch, self.evaluator.group_results(batch.pod_class, {})) for batch in batches
-            ]
-            self.group_rejections = count_rejections(evaluated)
+        if self.group_rejections is None and self.inputs.explains:
+            self.group_rejections = self.evaluator.count_rejections(batches)
         # 4. Scale up for each component in turn, so that a round revisits only its own pods.
         components = self._by_component(unplaced)
         if for_gangs_only:

@@ -1,7 +1,7 @@
 """Bin packing of one pod at a time, with each new node as an overlay row.
 
-This is the reference for `batch_packer`. It is used for pods that depend on node names, other nodes
-or a namespace quota. New nodes are indexed from 0; existing nodes have negative indices.
+This is the reference for `batch_packer`. It is used under a namespace quota, and for the pods whose
+rules `batch_rules` cannot reduce. New nodes are indexed from 0; existing nodes have negative indices.
 """
 
 from collections.abc import Sequence
@@ -13,8 +13,7 @@ from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.table import FITS
 from springtide.engine.placement.tables import ClassTables
-from springtide.engine.scaleup.assignments import PodAssignments
-from springtide.engine.scaleup.batch_packer import NOT_SIMULATED
+from springtide.engine.scaleup.assignments import NOT_SIMULATED, PodAssignments
 from springtide.engine.scaleup.batches import PodBatch
 from springtide.engine.scaleup.estimation_context import (
     DeviceTotals,
@@ -170,7 +169,7 @@ class SequentialPacker:
             for use in held.allocation.devices
             if is_accelerator_driver(use.driver)
         )
-        self.placed.add(batch, (pod,), np.array([placement.row - self._existing]))
+        self.placed.add(batch, (pod,), [placement.row - self._existing])
 
 
 def _is_node_local(pod_class: PodClass, tables: ClassTables) -> bool:

@@ -81,24 +81,6 @@ def explain_unschedulable(
     )
 
 
-def count_rejections(
-    evaluated: Sequence[tuple[PodBatch, Sequence[GroupEvaluation]]],
-) -> GroupRejections:
-    """Return each group's rejections with the number of pods affected."""
-    counts: dict[str, dict[Rejection, int]] = {}
-    for batch, results in evaluated:
-        for result in results:
-            by_rejection = counts.setdefault(result.name, {})
-            if result.rejection is not None:
-                by_rejection[result.rejection] = by_rejection.get(result.rejection, 0) + len(
-                    batch.pods
-                )
-    return tuple(
-        (name, tuple(sorted(by_rejection.items(), key=lambda entry: -entry[1])))
-        for name, by_rejection in counts.items()
-    )
-
-
 def _distance(result: GroupEvaluation, pod_class: PodClass) -> tuple[int, int]:
     """Return a sort key for how close a group is to fitting; larger devices break ties."""
     families = {request.family for request in pod_class.device_requests}

@@ -3,6 +3,7 @@
 import math
 import re
 from collections.abc import Mapping, Sequence
+from functools import cache
 from typing import ClassVar, Final
 
 import msgspec
@@ -102,10 +103,7 @@ class InstanceType(msgspec.Struct, frozen=True, kw_only=True):
         labels = {INSTANCE_TYPE: self.name, ARCH: self.arch, OS: "linux"}
         labels |= self._cloud_labels(pool_labels)
         if KARPENTER_POOL in pool_labels:
-            prefix = self._label_prefix(pool_labels)
-            labels |= {
-                prefix + key: str(value) for key, value in self.attributes().items() if value
-            }
+            labels |= _karpenter_labels(self, self._label_prefix(pool_labels))
         labels |= pool_labels
         # The kubelet still sets these deprecated labels, and some add-ons require them.
         return {f"beta.{key}": labels[key] for key in (ARCH, OS)} | labels
@@ -159,6 +157,12 @@ class InstanceType(msgspec.Struct, frozen=True, kw_only=True):
 
     def _visible_memory_mib(self) -> int:
         return less_vm_overhead(self.memory_mib)
+
+
+@cache
+def _karpenter_labels(instance: InstanceType, prefix: str) -> Mapping[str, str]:
+    """Cached, as each open NodePool tests its requirements on the whole catalog."""
+    return {prefix + key: str(value) for key, value in instance.attributes().items() if value}
 
 
 def less_vm_overhead(memory_mib: int) -> int:
