@@ -13,7 +13,12 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from springtide.engine.placement.lockstep.orders import FIXED_ORDERS, LIKELY, JoinTiming
+from springtide.engine.placement.lockstep.orders import (
+    FIXED_ORDERS,
+    LIKELY,
+    ORDER_KINDS,
+    JoinTiming,
+)
 from springtide.engine.placement.prediction import (
     AddNode,
     Batch,
@@ -35,6 +40,9 @@ _COMMON: Final = 0.25
 """If a larger share of its orders defeats a candidate, a few of those stand for all."""
 _SURPLUS_NODES: Final = 24
 """Each compiled node slows every replay. So candidates share at most this many that they do not need."""
+
+MANY_PODS: Final = 500
+"""With so many pods, a replay takes so long that a search must make do with few."""
 
 NewNodes = Mapping[str, AddNode]
 """By name. Candidates have a node in common if they have the same function for it."""
@@ -92,6 +100,8 @@ class Trials:
         self._replayer: Replayer | None = None
         self._hardness: dict[int, float] = defaultdict(float)
         """By order. Those that defeat a candidate share one point."""
+        self._telling_kinds = set(range(JoinTiming.GRADUALLY, ORDER_KINDS, len(JoinTiming)))
+        """The kinds of order that fill up a screen. Nodes that join gradually defeat most plans."""
         self._samples = 0
         self.run_cycles = 0
         """What the last screen cost."""
@@ -210,12 +220,12 @@ class Trials:
         self.run_cycles = cycles - self._predictor.cycles_left
 
     def _screen_orders(self, replayer: Replayer) -> list[int]:
-        """Return orders that have failed, some of each kind, and then the kind that fails most."""
+        """Return orders that have failed, some of each kind, and then the kinds that fail most."""
         size = replayer.affordable // _SCREENS_PER_CHECK
         size = min(max(size, _SCREEN_ORDERS_MIN), SCREEN_ORDERS)
         hard = nlargest(int(size * _HARD_SHARE), self._hardness, key=self._hardness.__getitem__)
-        gradual = range(JoinTiming.GRADUALLY, replayer.orders, len(JoinTiming))
-        return [*dict.fromkeys(chain(hard, (LIKELY,), _MIXED_ORDERS, gradual))][:size]
+        telling = (n for n in range(replayer.orders) if n % ORDER_KINDS in self._telling_kinds)
+        return [*dict.fromkeys(chain(hard, (LIKELY,), _MIXED_ORDERS, telling))][:size]
 
     def _defeats_of_larger(self, nodes: NewNodes) -> Iterator[int]:
         """Yield the orders that have defeated these nodes and more, the latest candidate first."""
@@ -244,6 +254,9 @@ class Trials:
         is_common = replays.failed > _COMMON * replays.orders
         for number in replays.failures[-FIXED_ORDERS if is_common else 0 :]:
             self._hardness[number] += 1 / replays.failed
+        # A screen that lacks the orders which fail costs a whole check, and so another search.
+        if len(self.pods) >= MANY_PODS and replays.failed > 1 and not is_common:
+            self._telling_kinds = {number % ORDER_KINDS for number in replays.failures}
 
     def _is_compiled(self, nodes: NewNodes) -> bool:
         return nodes.items() <= self._compiled.items()

@@ -26,7 +26,7 @@ from springtide.engine.placement.prediction import (
 )
 from springtide.engine.placement.result import Placement, holding_of
 from springtide.engine.placement.scoring_input import ScoringInput
-from springtide.engine.placement.trials import Candidate, NewNodes, Trials
+from springtide.engine.placement.trials import MANY_PODS, Candidate, NewNodes, Trials
 from springtide.engine.scaleup.balanced_mix import balanced_mixes, expense
 from springtide.engine.scaleup.components import part_of, split_input, with_parts
 from springtide.engine.scaleup.estimation_context import prepare_estimates
@@ -61,6 +61,8 @@ TRIM_CYCLES: Final = 1_000
 """For one search for a cheaper plan. A run takes a cycle for each pod, so large plans get none."""
 PODS_PER_BUDGET: Final = 2_000
 """A component gets the predictor's cycles once more for this many pods."""
+PRECISION: Final = 0.01
+"""A search that has doubled its step ends within this share of the nodes that pass."""
 ROUNDS_MAX: Final = 64
 GROWTH_DIVISOR: Final = 8
 """Later rounds plan for several copies of the pending pods: an eighth of all copies so far."""
@@ -194,12 +196,14 @@ class _ComponentVerifier:
         self._predictor.cycles_left = self._cycles_max
         if isinstance(best, ScaleUpPlan):
             result = replace(result, plan=best, at_risk=result.at_risk if best.spare_nodes else ())
-            return _with_share(result, trials.without_luck(self._nodes(best), passed))
+            if self.inputs.explains:
+                passed = trials.without_luck(self._nodes(best), passed)
+            return _with_share(result, passed)
         result = replace(result, is_reliable=False, is_cut_off=best is _Failure.CUT_OFF)
         if not result.at_risk:
             return replace(result, share_held=0.0, unsure=frozenset(pod.uid for pod in pods))
         # A check that fails may have stopped early.
-        if not (replays.failed and replays.orders >= replays.wanted):
+        if self.inputs.explains and not (replays.failed and replays.orders >= replays.wanted):
             replays = trials.measure(self._nodes(packed))
         return _with_share(replace(result, unsure=self._unsure(result, replays)), replays)
 
@@ -245,6 +249,11 @@ class _ComponentVerifier:
         current, copies, stalled = packed, 0, set[object]()
         spare_max = spare_nodes_max(packed)
         cycles_min = self._cycles_to_improve(trials) if rival else 0
+
+        def is_too_large(larger: ScaleUpPlan) -> bool:
+            is_dearer = rival and expense(larger, self.inputs) > expense(rival, self.inputs)
+            return is_dearer or larger.spare_nodes > spare_max
+
         for _ in range(ROUNDS_MAX):
             if not outcome.is_complete or self._predictor.cycles_left < cycles_min:
                 break
@@ -257,14 +266,37 @@ class _ComponentVerifier:
                 steps = self._spare_steps(current, outcome, count)
             if not steps:
                 return _Failure.AT_LIMIT
-            current, copies = _with_steps(current, steps), copies + count
-            is_dearer = rival and expense(current, self.inputs) > expense(rival, self.inputs)
-            if is_dearer or current.spare_nodes > spare_max:
+            larger = _with_steps(current, steps)
+            if is_too_large(larger):
                 break
+            # Spare nodes draw pods from the other nodes, so those for the pending pods seldom do.
+            if copies and len(trials.pods) >= MANY_PODS:
+                doubled = _with_steps(current, self._spare_steps(current, outcome, 2 * count))
+                if not is_too_large(doubled):
+                    larger = self._bisect(larger, doubled, trials)
+            current, copies = larger, copies + count
             if (failure := trials.failure(self._nodes(current))) is None:
                 return self._trim(current, trials, is_balanced=False)
             outcome = failure
         return _Failure.CUT_OFF
+
+    def _bisect(self, least: ScaleUpPlan, most: ScaleUpPlan, trials: Trials) -> ScaleUpPlan:
+        """Return about the smallest plan from `least` to `most` that passes, or else `most`.
+
+        The two differ in their last steps.
+        """
+        names, low = _new_nodes(most), len(_new_nodes(least))
+        best, high = most, len(names)
+        if trials.failure(self._nodes(most)):
+            return most
+        while high - low > PRECISION * len(names):
+            middle = (low + high) // 2
+            smaller = without_nodes(most, names[middle:], self.inputs.options)
+            if smaller is None or trials.failure(self._nodes(smaller)):
+                low = middle + 1
+            else:
+                best, high = smaller, middle
+        return best
 
     def _balanced(self, packed: ScaleUpPlan, trials: Trials) -> ScaleUpPlan | None:
         """Return a plan with equal nodes in the zones that the pods spread over."""
@@ -363,7 +395,7 @@ class _ComponentVerifier:
     def _spare_steps(
         self, current: ScaleUpPlan, failure: Prediction, copies: int
     ) -> tuple[PlanStep, ...]:
-        """Plan nodes for the pods that a replay left pending, within all limits."""
+        """Plan nodes for so many copies of the pods that a replay left pending, within all limits."""
         pending = list(failure.pending)
         pending += [
             replace(pod, uid=f"{pod.uid}/{copy}")
@@ -378,6 +410,7 @@ class _ComponentVerifier:
             clock=self.inputs.clock,
             bounds=self.inputs.bounds,
             options=replace(self.inputs.options, raises_to_minimum=False),
+            explains=False,
         )
         with self._overlay.trial():
             for add_node in self._nodes(current).values():

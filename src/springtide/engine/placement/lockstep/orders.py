@@ -32,7 +32,9 @@ FIXED_ORDERS: Final = 2 * len(JoinTiming)
 LIKELY: Final = JoinTiming.AFTER - len(JoinTiming)
 """The order without chance: workloads in turn, all nodes scored, and the first of tied nodes wins."""
 _KINDS: Final = 3
-SAMPLE_ORDERS: Final = 256 * len(JoinTiming) * _KINDS
+ORDER_KINDS: Final = len(JoinTiming) * _KINDS
+"""Orders whose numbers differ by a multiple of this differ only in their draws."""
+SAMPLE_ORDERS: Final = 256 * ORDER_KINDS
 """After this many numbers a new sample starts, with the same mix of orders and other draws."""
 
 
