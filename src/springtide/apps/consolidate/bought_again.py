@@ -66,7 +66,13 @@ def unmet_gangs(evaluation: Evaluation, clock: Clock) -> list[Gang]:
     uids = (pod.uid for gang in state.snapshot.gangs if is_met(gang, ()) for pod in gang.pods)
     alone = narrowed(state, uids, {sized.group.name for sized in state.snapshot.groups})
     solved = solve(
-        evaluation.decoded, alone, request, clock=clock, rng=SeededRng(0), verifies=False
+        evaluation.decoded,
+        alone,
+        request,
+        clock=clock,
+        rng=SeededRng(0),
+        verifies=False,
+        explains=False,
     )
     return [outcome.gang for outcome in solved.plan.gangs if not outcome.is_met]
 
@@ -110,4 +116,6 @@ class SpareNodes:
 
     def _plan(self, state: ClusterState) -> ScaleUpPlan:
         decoded = self._evaluation.decoded
-        return solve(decoded, state, self._request, clock=self._clock, rng=SeededRng(0)).plan
+        return solve(
+            decoded, state, self._request, clock=self._clock, rng=SeededRng(0), explains=False
+        ).plan

@@ -8,7 +8,7 @@ from springtide.apps.plan.moves import Moves, Planner
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.engine.scaledown.reuse import usable_nodes
-from springtide.engine.scaleup.plan_types import PlanInput
+from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
@@ -26,15 +26,17 @@ def find_moves(
     now_s: float,
     *,
     asked: Sequence[Pod] | None = None,
+    packed: ScaleUpPlan | None = None,
 ) -> Moves | None:
     """Return the moves for all pending pods, or None if no node could serve the `asked` ones.
 
     The ledger is left unchanged.
     """
-    state = _with_prices(evaluation.plannable, PriceList.of(evaluation.decoded))
+    state = evaluation.plannable
     if not (waiting := _without_room(state)):
         return None
-    cluster = scale_down_input(state, evaluation.decoded, overrides)
+    priced = _with_prices(state, PriceList.of(evaluation.decoded))
+    cluster = scale_down_input(priced, evaluation.decoded, overrides)
     options, classify = ScaleDownOptions(**overrides), state.classifier.classify
     usable = usable_nodes(cluster, options, now_s, dict.fromkeys(map(classify, waiting)))
     if not any(classify(pod) in usable for pod in (waiting if asked is None else asked)):
@@ -44,7 +46,9 @@ def find_moves(
     from springtide.engine.scaledown.emptying import NodeEmptier  # noqa: PLC0415
 
     emptier = NodeEmptier(cluster, options, now_s)
-    return search_moves(evaluation, state, emptier, usable, inputs=inputs, planner=planner)
+    return search_moves(
+        evaluation, priced, emptier, usable, inputs=inputs, planner=planner, packed=packed
+    )
 
 
 def _with_prices(state: ClusterState, prices: PriceList) -> ClusterState:

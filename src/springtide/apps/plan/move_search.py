@@ -1,22 +1,23 @@
 """Chooses the nodes to empty for the pods that wait.
 
 The rules of consolidation say which nodes can be emptied. The planner says whether that helps: it
-plans the affected components on the nodes as they are, and again after the moves.
+plans the components on the nodes as they are, and again those that the moves change.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Collection, Iterator, Mapping, Sequence
 from math import inf
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.apps.plan.moves import Moves, Planner, added_nodes, narrowed
-from springtide.engine.placement.account import class_size
+from springtide.base.selectors.index import SelectorSet
+from springtide.engine.placement.account import Account, class_size
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaledown.emptying import NodeDemand, NodeEmptier
 from springtide.engine.scaledown.inputs import ScaleDownInput
 from springtide.engine.scaledown.reuse import EmptiedNodes
-from springtide.engine.scaleup.components import split_input
+from springtide.engine.scaleup.components import part_of, split_input, with_parts
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.node_labels import INSTANCE_TYPE
@@ -33,15 +34,19 @@ _ROUNDS_MAX: Final = 4
 
 def search_moves(
     evaluation: Evaluation,
-    state: ClusterState,
+    priced: ClusterState,
     emptier: NodeEmptier,
     usable: Mapping[PodClass, Sequence[str]],
     *,
     inputs: PlanInput,
     planner: Planner,
+    packed: ScaleUpPlan | None = None,
 ) -> Moves:
-    """Return the moves that give pending pods some of their `usable` nodes."""
-    cluster, classify = emptier.cluster, state.classifier.classify
+    """Return the moves that give pending pods some of their `usable` nodes.
+
+    The groups of `priced` have list prices, which compare the plans but do not steer them.
+    """
+    cluster, classify = emptier.cluster, priced.classifier.classify
     blocked = set(filter(emptier.is_blocked, {name for names in usable.values() for name in names}))
     usable = {
         pod_class: [name for name in names if name not in blocked]
@@ -53,9 +58,15 @@ def search_moves(
     parts = components(evaluation, inputs, cluster)
     parts = [part for part in parts if any(classify(pod) in usable for pod in part.pending)]
     groups = frozenset(sized.group.name for part in parts for sized in part.groups)
-    state = narrowed(state, (pod.uid for part in parts for pod in part.pending), groups)
-    moves = _MoveSearch(evaluation, state, emptier, usable, planner).run()
-    return replace(moves, groups=groups)
+    uids = [pod.uid for part in parts for pod in part.pending]
+    before = (
+        part_of(packed, *parts) if packed else planner(narrowed(evaluation.plannable, uids, groups))
+    )
+    state = narrowed(priced, uids, groups)
+    search = _MoveSearch(
+        evaluation, state, emptier, usable, planner=planner, before=before, parts=parts
+    )
+    return search.run()
 
 
 def components(
@@ -87,7 +98,10 @@ class _MoveSearch:
         state: ClusterState,
         emptier: NodeEmptier,
         usable: Mapping[PodClass, Sequence[str]],
+        *,
         planner: Planner,
+        before: ScaleUpPlan,
+        parts: Sequence[PlanInput],
     ) -> None:
         self._evaluation = evaluation
         self._state = state
@@ -98,7 +112,8 @@ class _MoveSearch:
         self._ledger = state.snapshot.ledger
         self._overlay = Overlay(self._ledger)
         self._groups = {sized.group.name: sized for sized in state.snapshot.groups}
-        self._before = planner(state)
+        self._before = before
+        self._parts = parts
 
     def run(self) -> Moves:
         options, now_s = self._emptier.options, self._emptier.now_s
@@ -122,7 +137,11 @@ class _MoveSearch:
             emptied = self._emptier.empty(demands, holds.of, cordoned)
             if not emptied.evicted:
                 break
-            after = self._plan_after(emptied, waiting)
+            parts = [part for part in self._parts if self._is_changed(part, emptied)]
+            uids = {pod.uid for part in parts for pod in part.pending} - settled
+            groups = frozenset(sized.group.name for part in parts for sized in part.groups)
+            planned = self._plan_after(emptied, uids, groups)
+            after = with_parts(self._before, ((part, part_of(planned, part)) for part in parts))
             starting = self._starting(after, emptied)
             used = [name for name in emptied.evicted if name in starting]
             if not used or not self._is_better(after, waiting):
@@ -134,7 +153,8 @@ class _MoveSearch:
                     emptied=emptied.evicted,
                     starting=starting,
                     wanted=self._wanted(after),
-                    affected=frozenset(pod.uid for pod in waiting),
+                    affected=frozenset(uids),
+                    groups=groups,
                     change=replace(emptied, holdings=holdings),
                 )
             demands, cordoned = [NodeDemand(used, len(used))], others
@@ -173,12 +193,33 @@ class _MoveSearch:
         is_dearer = self._cluster.price_of(name) > (inf if price is None else price)
         return not is_dearer and bool(needs_devices or not self._emptier.has_devices(name))
 
-    def _plan_after(self, emptied: EmptiedNodes, waiting: Sequence[Pod]) -> ScaleUpPlan:
+    def _is_changed(self, part: PlanInput, emptied: EmptiedNodes) -> bool:
+        """Return false only if a component's pods have no tie to the moved pods or their nodes."""
+        tables, rules_of = self._cluster.tables, self._cluster.scoring.rule_selectors
+        rows = {
+            self._ledger.rows[name] for name in (*emptied.evicted, *emptied.destinations.values())
+        }
+        runs = self._state.classifier.classify_runs(part.pending)
+        for pod_class in {pod_class for pod_class, _ in runs}:
+            if pod_class.quota_namespace or tables.reads_other_nodes(pod_class):
+                return True
+            if not rows.isdisjoint(Account(tables, pod_class).usable_rows()):
+                return True
+        pending = [pods[0] for _, pods in runs]
+        moved = [pod for pods in emptied.evicted.values() for pod in pods]
+        for owners, others in ((pending, moved), (moved, pending)):
+            selectors = SelectorSet(selector for pod in owners for selector, _ in rules_of(pod))
+            if not all(selectors.ignores(pod.labels) for pod in others):
+                return True
+        return False
+
+    def _plan_after(
+        self, emptied: EmptiedNodes, uids: Collection[str], groups: Collection[str]
+    ) -> ScaleUpPlan:
         with self._overlay.trial():
-            held = self._ledger.holdings
-            self._overlay.release_all([pod.uid for pod in waiting if pod.uid in held])
+            self._overlay.release_all(sorted(self._ledger.holdings.keys() & uids))
             emptied.apply(self._overlay)
-            return self._planner(narrowed(self._state, (pod.uid for pod in waiting), self._groups))
+            return self._planner(narrowed(self._evaluation.plannable, uids, groups))
 
     def _starting(self, after: ScaleUpPlan, emptied: EmptiedNodes) -> dict[str, list[Pod]]:
         """Return by node the pods that start on emptied nodes, and the rest of their gangs."""
@@ -198,6 +239,7 @@ class _MoveSearch:
         placed_before = {pod.uid for pod, _ in self._before.placements}
         placed_before.intersection_update(pod.uid for pod in waiting)
         placed_after = {pod.uid for pod, _ in after.placements}
+        placed_after.intersection_update(pod.uid for pod in waiting)
         if placed_after == placed_before:
             return self._cost(after) < self._cost(self._before)
         return placed_after > placed_before

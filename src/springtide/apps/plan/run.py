@@ -126,14 +126,19 @@ def solve(
     reporter: Reporter = NULL_REPORTER,
     verifies: bool = True,
     counts_nodes: bool = True,
+    explains: bool = True,
     reserved: Sequence[Holding] = (),
 ) -> SolvedPlan:
-    """Plan for the pending pods of a state without the `reserved` room. The ledger is unchanged."""
+    """Plan for the pending pods of a state without the `reserved` room. The ledger is unchanged.
+
+    Unless it `explains`, only the plan's nodes and placements are of use.
+    """
     prices = PriceModel(cluster_size=state.snapshot.ledger.count)
     inputs = replace(
         plan_input(state, request, clock),
         progress=reporter.progress,
         daemon_sets=decoded.daemon_sets,
+        explains=explains,
     )
     chain = build_expanders(request.expanders, prices=prices, rng=rng)
     solver = PlanSolver(
@@ -159,8 +164,12 @@ def recommend(
     clock: Clock,
     asked: Sequence[Pod] | None = None,
     overrides: "Overrides | None" = None,
+    packed: ScaleUpPlan | None = None,
 ) -> "Moves | None":
-    """Return the moves that come before purchases, or None if none can help the `asked` pods."""
+    """Return the moves that come before purchases, or None if none can help the `asked` pods.
+
+    `packed` is the packing of all pending pods, if the caller has it.
+    """
     state = evaluation.plannable
     if not _may_make_room(state, state.snapshot.pending if asked is None else asked):
         return None
@@ -169,10 +178,14 @@ def recommend(
     decoded, request = evaluation.decoded, replace(request, optimize_s=None)
 
     def pack(variant: ClusterState) -> ScaleUpPlan:
-        return solve(decoded, variant, request, clock=clock, rng=SeededRng(0), verifies=False).plan
+        return solve(
+            decoded, variant, request, clock=clock, rng=SeededRng(0), verifies=False, explains=False
+        ).plan
 
     inputs = plan_input(state, request, clock)
-    return find_moves(evaluation, inputs, pack, overrides or {}, request.now_s, asked=asked)
+    return find_moves(
+        evaluation, inputs, pack, overrides or {}, request.now_s, asked=asked, packed=packed
+    )
 
 
 def _may_make_room(state: ClusterState, pods: Sequence[Pod]) -> bool:
@@ -271,9 +284,11 @@ def report_and_plan(
     # The extenders' connections are closed, and they have not been asked about running pods.
     if request.calls is None and (plan.steps or plan.obstacles):
         reporter.progress.begin("Looking for nodes to empty")
-        moves = recommend(evaluation, request, clock=clock)
+        # The search reserves no room for preemptors, and gang policies complete the packing.
+        packed = None if reserved or solved.jobs else solver.packed
+        moves = recommend(evaluation, request, clock=clock, packed=packed)
         if moves and moves.emptied:
-            after = partial(solve, decoded, request=request, clock=clock, rng=rng)
+            after = partial(solve, decoded, request=request, clock=clock, rng=rng, explains=False)
             added = moves.still_added(plan, state, lambda variant: after(variant).plan)
             buys = any(size_after > size for _, size, size_after in plan.sizes)
             report = replace(report, moves=moves_report(moves.nodes, added, prices, buys=buys))

@@ -45,6 +45,8 @@ class PlanSolver:
         self.optimization: OptimizationReport | UnsetType = UNSET
         self.scheduling: SchedulingReport | UnsetType = UNSET
         self.scored: frozenset[str] = frozenset()
+        self.packed: ScaleUpPlan | None = None
+        """The expanders' packing, before its check."""
         self.notes: tuple[str, ...] = ()
         self.left_out: Mapping[str, str] = {}
         """The share that held, for the UID of each pod that a tolerated order left pending."""
@@ -81,7 +83,7 @@ class PlanSolver:
         scoring = scoring_input(self._decoded, self._state)
         verifier = PlanVerifier(replayed, self._chain, scoring, self.scored)
         verified = verifier.verify(packed) if packed else self._best(inputs, verifier.verify)
-        if verified.pods:
+        if verified.pods and inputs.explains:
             self.scheduling = scheduling_report(verified, verifier)
         self.left_out = dict.fromkeys(verified.left_out, describe_share(verified))
         self.unsure = verified.unsure
@@ -92,7 +94,8 @@ class PlanSolver:
         self, inputs: PlanInput, verify: Callable[[ScaleUpPlan], VerifiedPlan]
     ) -> VerifiedPlan:
         if self._optimize_s is None:
-            return verify(plan(inputs, self._chain))
+            self.packed = plan(inputs, self._chain)
+            return verify(self.packed)
         from springtide.apps.plan.cost import optimize  # noqa: PLC0415
 
         verified, self.optimization = optimize(inputs, self._chain, self._optimize_s, verify)

@@ -102,7 +102,14 @@ def empty_nodes(
 ) -> tuple[Consolidation, list[Holding]]:
     """Drain those of these nodes that can go together, and also return the room that their pods take."""
     search = _RemovalSearch(
-        cluster, options, now_s, extra_check, _NO_PROGRESS, reused=names, among=names
+        cluster,
+        options,
+        now_s,
+        extra_check,
+        _NO_PROGRESS,
+        reused=names,
+        among=names,
+        explains=False,
     )
     result, simulator = search.remove_in_any_order()
     return result, simulator.moved_holdings()
@@ -124,6 +131,7 @@ class _RemovalSearch:
         *,
         reused: Collection[str],
         among: Collection[str] | None = None,
+        explains: bool = True,
     ) -> None:
         self._reused = reused
         self._accepted = list(reused) if among is None else []
@@ -134,7 +142,9 @@ class _RemovalSearch:
         self._failures: Failures = {}
         ledger, checker = cluster.tables.ledger, EligibilityChecker(cluster, options, now_s)
         self._overlay = Overlay(ledger)
-        self._start = RemovalSimulator(cluster, self._overlay, options, now_s, is_simultaneous=True)
+        self._start = RemovalSimulator(
+            cluster, self._overlay, options, now_s, is_simultaneous=True, explains=explains
+        )
         names = ledger.rows if among is None else among
         self._utilization = {name: checker.utilization(name) for name in names}
         self._units = {name: unit for name in names if (unit := atomic_unit(cluster, name))}

@@ -1,6 +1,7 @@
 """Empties nodes for pending pods, under the rules of consolidation."""
 
 from collections.abc import Collection, Sequence
+from functools import cache, partial
 from typing import Final
 
 import msgspec
@@ -38,13 +39,17 @@ class NodeEmptier:
         self.now_s = now_s
         self._checker = EligibilityChecker(cluster, options, now_s)
         self._simulator = RemovalSimulator(cluster, Overlay(cluster.tables.ledger), options, now_s)
+        # Each class of pending pods, and each attempt, asks about the same nodes.
+        self._check = cache(partial(check_node, self._simulator))
+        self._workload = cache(partial(workload, cluster, now_s=now_s))
+        self._lacks_room: dict[str, bool] = {}
 
     def is_blocked(self, name: str) -> bool:
         """Return whether a node's pods must stay, or it works only together with other nodes."""
-        return bool(atomic_unit(self.cluster, name) or check_node(self._simulator, name).obstacle)
+        return bool(atomic_unit(self.cluster, name) or self._check(name).obstacle)
 
     def is_empty(self, name: str) -> bool:
-        return not workload(self.cluster, name, self.now_s)
+        return not self._workload(name)
 
     def has_devices(self, name: str) -> bool:
         utilization = self._checker.utilization(name)
@@ -53,7 +58,10 @@ class NodeEmptier:
     def empty(
         self, demands: Sequence[NodeDemand], extra_check: ExtraCheck, cordoned: Collection[str]
     ) -> EmptiedNodes:
-        """Empty enough nodes for each demand, or as many as can be. No pod goes to a `cordoned` one."""
+        """Empty enough nodes for each demand, or as many as can be. No pod goes to a `cordoned` one.
+
+        The ledger must be the same in all calls.
+        """
         cluster = replace(self.cluster, excluded={*self.cluster.excluded, *cordoned})
         now_s, factor = self.now_s, 1
         while True:
@@ -61,15 +69,23 @@ class NodeEmptier:
             for demand in demands:
                 others = [name for name in demand.nodes if name not in tried]
                 tried.update(others[: demand.count * factor])
-            result, holdings = empty_nodes(cluster, self.options, now_s, extra_check, tried)
+            names = set(filter(self._may_be_emptied, tried))
+            result, holdings = empty_nodes(cluster, self.options, now_s, extra_check, names)
             if _is_enough(demands, result.removed, tried):
-                evicted = {name: workload(cluster, name, now_s) for name in result.removed}
+                evicted = {name: self._workload(name) for name in result.removed}
                 return EmptiedNodes(
                     evicted=evicted,
                     destinations=result.destinations,
                     holdings=holdings,
                 )
             factor *= _WIDENING
+
+    def _may_be_emptied(self, name: str) -> bool:
+        """Return false if the node's pods lack room even while no other node is emptied."""
+        if name not in self._lacks_room:
+            pods = self._check(name).pods
+            self._lacks_room[name] = self._simulator.lack_of_room(name, pods) is not None
+        return not self._lacks_room[name]
 
 
 def _is_enough(demands: Sequence[NodeDemand], emptied: Sequence[str], tried: set[str]) -> bool:

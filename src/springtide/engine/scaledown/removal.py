@@ -66,7 +66,7 @@ class RemovalSimulator:
     """Removes nodes in an overlay, which the caller reverts.
 
     If the removal `is_simultaneous`, all nodes are cordoned first and deleted last. If it
-    `explains`, it says why a pod fits no node, which the autoscaler does not show.
+    `explains`, it says why a pod fits no node, which takes as long as the removal itself.
     """
 
     def __init__(
@@ -78,9 +78,10 @@ class RemovalSimulator:
         memory: PlacementMemory | None = None,
         *,
         is_simultaneous: bool = False,
+        explains: bool = False,
     ) -> None:
         self.options = options
-        self.explains = is_simultaneous
+        self.explains = explains
         self._now_s = now_s
         self.devices = DeviceMemory(cluster, options)
         self._is_simultaneous = is_simultaneous
