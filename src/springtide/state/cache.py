@@ -84,7 +84,7 @@ class ClusterCache:
         self.new_storage: dict[str, StorageObjects] = {}
         self.objects = replace(objects, has_all_kinds=True)
         self._policies = policies
-        self.families = self._families_of(objects)
+        self._set_families(objects)
         self._pods_by_node: dict[str, dict[str, Pod]] = {}
         self._gang_pods: dict[str, Pod] = {}
         self._plugin_pods: dict[str, Pod] = {}
@@ -123,7 +123,7 @@ class ClusterCache:
             return
         is_reconfigured = _family_inputs(objects) != _family_inputs(self.objects)
         if is_reconfigured:
-            self.families = self._families_of(objects)
+            self._set_families(objects)
             self.registered = {name: self._devices_of(node) for name, node in self.nodes.items()}
         self.objects = objects
         self.version += 1
@@ -264,7 +264,11 @@ class ClusterCache:
 
             try:
                 builder = StateBuilder(
-                    described, self._policies, self._own_scheduler or GANG_SCHEDULER, self._pools
+                    described,
+                    self._policies,
+                    self._own_scheduler or GANG_SCHEDULER,
+                    self._pools,
+                    self._all_families,
                 )
                 spread = builder.frameworks.default_spread_schedulers
                 state = builder.build(
@@ -403,9 +407,11 @@ class ClusterCache:
                     self._touched.add(node)
         return True
 
-    def _families_of(self, objects: DecodedInput) -> Mapping[str, DeviceFamily]:
+    def _set_families(self, objects: DecodedInput) -> None:
+        # The pods come and go, so they must not decide which families apply.
+        self._all_families = families_of(replace(objects, pods=()), self._policies)
         is_plain = self._policies.device_model == "plain"
-        return {} if is_plain else families_of(objects, self._policies)
+        self.families: Mapping[str, DeviceFamily] = {} if is_plain else self._all_families
 
     def _devices_of(self, node: Node) -> Registered:
         return registered_on(without_stale_registrations(node, self.families), self.families)

@@ -108,6 +108,7 @@ def build_cluster_state(
 class StateBuilder:
     """Reads the configuration that a snapshot is taken with, and then builds the state around it.
 
+    A caller that builds many states passes the device `families`, which take long to set up.
     Raises `InvalidInputError` or `InvalidDocumentError` for an invalid device or scheduler configuration.
     """
 
@@ -117,6 +118,7 @@ class StateBuilder:
         policies: PlacementPolicies,
         gang_scheduler: str = GANG_SCHEDULER,
         pools: "PoolIndex | None" = None,
+        families: Mapping[str, DeviceFamily] | None = None,
     ) -> None:
         self._decoded = decoded
         self._policies = policies
@@ -128,7 +130,7 @@ class StateBuilder:
             selectors=self._selectors,
             pools=pools,
         )
-        self.families = families_of(decoded, policies)
+        self.families = families_of(decoded, policies) if families is None else families
         self.frameworks = build_schedulers(decoded.scheduler, self.families, claim_objects)
         self.device_models = DeviceModelSelector(
             decoded, self.families, policies.device_model, gang_scheduler

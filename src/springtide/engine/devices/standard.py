@@ -163,6 +163,8 @@ class StandardFamily:
         self._registrations = tuple(map(self._registration, self.chips))
         self._sources = tuple(zip(self._registrations, self.chips, strict=True))
         self._allocated = {self.codec.keys(chip.common_word)[0]: chip for chip in self.chips}
+        own = self._expand((*self.id_keys, *self.type_keys, *self.pod_keys))
+        self._relevant = own | annotations.POLICY_KEYS
         self._written = self._expand(self.output_keys).union(
             *(self.codec.keys(chip.common_word) for chip in self.chips)
         )
@@ -304,8 +306,7 @@ class StandardFamily:
         return self._resource_names
 
     def relevant_annotations(self) -> frozenset[str]:
-        own = self._expand((*self.id_keys, *self.type_keys, *self.pod_keys))
-        return own | annotations.POLICY_KEYS
+        return self._relevant
 
     def written_annotations(self) -> frozenset[str]:
         return self._written

@@ -4,7 +4,7 @@ A session extends an `Overlay` with NPU chips, assignments and tentative cache e
 them together. Nodes are ledger rows, and none may be added while the session is open.
 """
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cached_property, partial
 from math import inf
@@ -88,6 +88,19 @@ class Departure(NamedTuple):
     description: str
 
 
+class _Preferences:
+    """Holds no session, so that a session is freed when its cycle ends, without the collector."""
+
+    def __init__(self, history: History, rows: Mapping[str, int], config: GangConfig) -> None:
+        self._find = partial(history.preference, rows=rows, config=config)
+        self._by_job: dict[str, Preference] = {}
+
+    def of(self, job: Job) -> Preference:
+        if job.key not in self._by_job:
+            self._by_job[job.key] = self._find(job)
+        return self._by_job[job.key]
+
+
 class Session:
     """One cycle. `revert` restores `assignments`, but not the other decisions."""
 
@@ -128,7 +141,7 @@ class Session:
         self._owners: dict[str, str] = {}  # Also of the stand-in jobs that are not in `jobs`.
         self._policies: dict[str, GangPolicy] = {}
         self._accounts: dict[str, ResourceAccount] = {}
-        self._preferences: dict[str, Preference] = {}
+        self._preferences = _Preferences(history, ledger.rows, self.config)
         self._overlay = Overlay(ledger)
         self._undo: list[Callable[[], object]] = []
         self._marks: list[int] = []
@@ -147,11 +160,7 @@ class Session:
 
     def preference(self, job: Job) -> Preference:
         """Return where a job's ranks ran before this cycle."""
-        preference = self._preferences.get(job.key)
-        if preference is None:
-            preference = self.history.preference(job, self.ledger.rows, self.config)
-            self._preferences[job.key] = preference
-        return preference
+        return self._preferences.of(job)
 
     def row_of(self, task: Task) -> int | None:
         """Return the row on which a task runs or is assigned."""
@@ -256,7 +265,7 @@ class Session:
             if (row := self.ledger.rows.get(node)) is not None:
                 absent_s[row] = max(absent_s.get(row, 0), self.now_s - started_s)
         return RowContention(
-            self.jobs.values(), self.preference, self._home_rows(), absent_s, self.by_name
+            self.jobs.values(), self._preferences.of, self._home_rows(), absent_s, self.by_name
         )
 
     def _home_rows(self) -> list[HomeRows]:

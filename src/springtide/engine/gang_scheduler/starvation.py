@@ -13,7 +13,7 @@ from bisect import bisect_left
 from collections import defaultdict
 from collections.abc import Hashable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from functools import partial
+from functools import cache, partial
 from heapq import merge
 from typing import Final
 
@@ -220,14 +220,18 @@ def _choose(session: Session, shares: QueueShares, job: Job, ahead: Sequence[Hol
                     ending[session.ledger.holdings[task.pod.uid].row].append(task)
         names = session.ledger.names
         rows = sorted(ending, key=lambda row: (-free[row], names[row]))
-        nodes_after = partial(_nodes_after, session, shares, job, ending)
-        if not nodes_after(rows):
+
+        @cache
+        def places_after(count: int) -> dict[str, str]:
+            return _nodes_after(session, shares, job, ending, rows[:count])
+
+        if not places_after(len(rows)):
             return None
         is_entitled = not shares.order(job)[0]
         if is_limited:
             return Hold(job, frozenset(), is_entitled)
-        count = bisect_left(range(len(rows)), 1, key=lambda n: bool(nodes_after(rows[:n])))
-        places = nodes_after(rows[:count])
+        count = bisect_left(range(len(rows)), 1, key=lambda n: bool(places_after(n)))
+        places = places_after(count)
         return Hold(job, frozenset(places.values()), is_entitled, places)
 
 

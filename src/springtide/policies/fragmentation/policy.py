@@ -1,6 +1,7 @@
 """Scores nodes and ranks devices by the change in fragmentation."""
 
 from collections.abc import Mapping
+from functools import cached_property
 from typing import Final
 
 import numpy as np
@@ -40,9 +41,8 @@ class FragmentationPolicy:
     """Prefers placements that keep free capacity usable for future pods."""
 
     def __init__(self, families: Mapping[str, DeviceFamily]) -> None:
-        self._families = families = adapt_families(families)
+        self._families = adapt_families(families)
         self._shapes = ShapeHistogram()
-        self._states = {name: DeviceStateTable(family) for name, family in families.items()}
         self._device_utilities: dict[str, DeviceUtility] = {}
         self._node_utilities: dict[str, NodeUtility] = {}
         self._ledger: Ledger | None = None
@@ -54,6 +54,11 @@ class FragmentationPolicy:
         self._nodes_version = (-1, -1)
         self._weights: dict[str, Float64] = {}
         self._reweight_count = 0
+
+    @cached_property
+    def _states(self) -> dict[str, DeviceStateTable]:
+        """A server sets up this policy for each cycle, although most clusters never select it."""
+        return {name: DeviceStateTable(family) for name, family in self._families.items()}
 
     @property
     def version(self) -> int:

@@ -1,6 +1,7 @@
 """An integer piecewise linear function from utilization in percent to a score."""
 
 from collections.abc import Sequence
+from functools import lru_cache
 from typing import Final
 
 import numpy as np
@@ -11,14 +12,14 @@ from springtide.model.plugin_arguments import ShapePoint
 
 UTILIZATION_MAX: Final = 100
 POINT_SCORE_MAX: Final = 10
+SHAPES_MAX: Final = 64
 
 
 class PiecewiseLinear:
     """Interpolates between points, and is constant outside them."""
 
     def __init__(self, shape: Sequence[ShapePoint]) -> None:
-        utilizations = np.arange(UTILIZATION_MAX + 1)
-        self._scores: Int64 = np.array([_at(percent, shape) for percent in utilizations.tolist()])
+        self._scores = _by_percent(tuple(shape))
 
     def at(self, used: Int64, capacity: Int64) -> Int64:
         """Return the score for `used` out of `capacity`. Zero capacity counts as full."""
@@ -27,6 +28,11 @@ class PiecewiseLinear:
         percent = used * UTILIZATION_MAX // np.maximum(capacity, 1)
         utilization = np.where(full, UTILIZATION_MAX, percent)
         return self._scores.take(np.clip(utilization, 0, UTILIZATION_MAX))
+
+
+@lru_cache(maxsize=SHAPES_MAX)
+def _by_percent(shape: tuple[ShapePoint, ...]) -> Int64:
+    return np.array([_at(percent, shape) for percent in range(UTILIZATION_MAX + 1)])
 
 
 def _at(utilization: int, shape: Sequence[ShapePoint]) -> int:
