@@ -13,6 +13,7 @@ from springtide.edge.cluster import ALL_OBJECTS, ForbiddenError
 from springtide.engine.scaledown.inputs import Manager, ScaleDownOptions
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.node_labels import KARPENTER_INITIALIZED, REGION, ZONE
+from springtide.state.informers import watched_resources
 from tests.support.builders.pools import GPU, node, yaml_status
 from tests.support.fakes.cloud import timestamp
 from tests.support.fakes.object_store import matches
@@ -31,6 +32,7 @@ REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
 SYSTEM = "kube-system"
 CONFIG_MAPS, EVENTS = ("", "configmaps"), ("", "events")
 NODE_POOLS, CLAIMS = ("karpenter.sh", "nodepools"), ("karpenter.sh", "nodeclaims")
+NODE_CLASSES = ("karpenter.k8s.aws", "ec2nodeclasses")
 _DRAINING = with_drain_defaults(
     AutoscalerSettings(consolidates=True, scale_down=ScaleDownOptions(manager=Manager.SPRINGTIDE))
 )
@@ -120,6 +122,32 @@ class CompanionCluster(AutoscaledCluster):
         else:
             self.store.create(CONFIG_MAPS, SYSTEM, yaml_status({}))
             self.write_status()
+
+    @classmethod
+    def of_dump(cls, objects):
+        """Return a cluster with these objects, beside Karpenter if they have a NodePool."""
+        pools = [obj for obj in objects if obj["kind"] == "NodePool"]
+        cluster = cls(node_pool=pools[0] if pools else None)
+        cluster.store.delete(NODE_KIND, "", "system", {})
+        watched = {api.kind: (api.group, api.plural) for api in watched_resources()}
+        karpenter = {"NodePool": NODE_POOLS, "NodeClaim": CLAIMS, "EC2NodeClass": NODE_CLASSES}
+        for obj in objects:
+            kind = obj["kind"]
+            if kind == "ConfigMap":
+                name = obj["metadata"]["name"]
+                cluster.store.merge(CONFIG_MAPS, SYSTEM, name, {"data": obj["data"]})
+            elif kind in karpenter and obj is not pools[0]:
+                cluster.store.objects.setdefault(karpenter[kind], {})
+                cluster.store.create(karpenter[kind], "", obj)
+            elif kind in watched and kind != "PodGroup":
+                cluster.store.objects.setdefault(watched[kind], {})
+                cluster.add_watched(obj)
+        return cluster
+
+    @property
+    def requests(self):
+        """Count the NodeClaims and the pods in kube-system, among which are the placeholders."""
+        return len(self.store.list_objects(CLAIMS)) + len(self.placeholders)
 
     def start(self, election=None, **settings):
         return super().start(election, **{"expanders": (), **settings})

@@ -17,6 +17,11 @@ from springtide.engine.placement.classes import PodClass, without_constraints
 from springtide.engine.placement.components import usable_rows
 from springtide.engine.placement.table import FITS
 from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.inter_pod_affinity import (
+    InterPodAffinity,
+    affinity_errors,
+    scope_of,
+)
 from springtide.model.columns import Bool, Int64
 from springtide.model.node import HOSTNAME_LABEL
 
@@ -136,28 +141,44 @@ def always_fit_beside(
 
 
 def never_fit(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bool) -> bool:
-    """Return True only if the allowed rows lack the resources for some of these pods."""
-    # Other pods can make a row feasible only for a class that has inter-pod constraints.
-    counts = {
-        pod_class: count
-        for pod_class, count in counts.items()
-        if not pod_class.info.has_pod_constraints
-    }
-    if not counts or len(counts) > CLASSES_MAX:
+    """Return True only if the allowed rows lack the resources or the nodes for some of these pods."""
+    # Without its own rules a class fits every row that other pods may open to it.
+    plain = Counter[PodClass]()
+    apart: dict[PodClass, int] = {}
+    for pod_class, count in counts.items():
+        shape = tables.shared_class(without_constraints(pod_class))
+        plain[shape] += count
+        if _avoids_itself(pod_class, tables):
+            apart[shape] = max(apart.get(shape, 0), count)
+    if not plain or len(plain) > CLASSES_MAX:
         return False
-    matrices = _exact_matrices(counts, tables, allowed) or _matrices(counts, tables, allowed)
+    matrices = _exact_matrices(plain, tables, allowed) or _matrices(plain, tables, allowed)
     requests, feasible, free = matrices
-    demand = requests * np.array(list(counts.values()), np.float64)[:, None]
-    for count, rows, request in zip(counts.values(), feasible, requests, strict=True):
+    demand = requests * np.array(list(plain.values()), np.float64)[:, None]
+    for (shape, count), rows, request in zip(plain.items(), feasible, requests, strict=True):
         used, available = request > 0, np.maximum(free[rows], 0)
         confined = ~feasible[:, ~rows].any(axis=1)
         if (
-            not rows.any()
+            apart.get(shape, 1) > rows.sum()
             or count > (available[:, used] // request[used]).min(axis=1).sum()
             or (demand[confined].sum(axis=0) > available.sum(axis=0, dtype=np.float64)).any()
         ):
             return True
     return False
+
+
+def _avoids_itself(pod_class: PodClass, tables: ClassTables) -> bool:
+    """Return whether no two pods of a class share a node."""
+    info, ledger = pod_class.info, tables.ledger
+    terms = [t for t in info.spec.neighbours.anti_affinity if t.topology_key == HOSTNAME_LABEL]
+    if not terms or affinity_errors(info.spec.neighbours):
+        return False
+    # Nodes without the label form no domain.
+    has_names = ledger.hostname[: ledger.count].all()
+    if not (has_names and tables.framework_of(pod_class).is_filter_enabled(InterPodAffinity.name)):
+        return False
+    labels = dict(info.labels)
+    return any(scope_of(term, info, ledger).contains(info.namespace, labels) for term in terms)
 
 
 def packing_key(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bool) -> Hashable:

@@ -193,6 +193,12 @@ class SchedulerPredictor:
         """Return true only if the pods are known to fit in any order, without a replay."""
         return not pods or self._holds(always_fit, pods, allowed, new_nodes)
 
+    def never_fit(
+        self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
+    ) -> bool:
+        """Return true only if some pod is known to stay pending in any order, without a replay."""
+        return self._holds(never_fit, pods, allowed, new_nodes)
+
     def have_a_node_each(self, pods: Sequence[Pod]) -> bool:
         """Like `always_fit` on the existing nodes, for pods that may avoid each other."""
         return self._holds(have_a_node_each, pods, None, ())
@@ -206,7 +212,7 @@ class SchedulerPredictor:
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
     ) -> Prediction | None:
         """Return an outcome in which every pod gets a node, or None if a short search finds none."""
-        if self._holds(never_fit, pods, allowed, new_nodes):
+        if self.never_fit(pods, allowed=allowed, new_nodes=new_nodes):
             return None
         replayer = self.replayer(pods, allowed=allowed, new_nodes=new_nodes)
         (batches,) = replayer.together([(new_nodes, replayer.sample(0)[:QUICK_REPLAYS])])

@@ -100,8 +100,8 @@ class Trials:
         self._replayer: Replayer | None = None
         self._hardness: dict[int, float] = defaultdict(float)
         """By order. Those that defeat a candidate share one point."""
-        self._telling_kinds = set(range(JoinTiming.GRADUALLY, ORDER_KINDS, len(JoinTiming)))
-        """The kinds of order that fill up a screen. Nodes that join gradually defeat most plans."""
+        self._telling_kinds: set[int] = set()
+        """The kinds of order that have last defeated a plan for many pods which nearly held."""
         self._samples = 0
         self.run_cycles = 0
         """What the last screen cost."""
@@ -111,6 +111,16 @@ class Trials:
         if self.first_to_pass([Candidate(nodes)]) is not None:
             return None
         return self._trial(nodes).failure or Prediction(is_complete=False)
+
+    def holds_in_screen(self, nodes: NewNodes) -> bool:
+        """Screen one candidate, and return whether no order so far has defeated it."""
+        return self.failure(nodes) is None and not self._trial(nodes).replays.failed
+
+    def is_hopeless(self, nodes: NewNodes) -> bool:
+        """Return true only if no order can hold. For few pods, a screen finds that out as quickly."""
+        if len(self.pods) < MANY_PODS:
+            return False
+        return self._predictor.never_fit(self.pods, new_nodes=[*nodes.values()])
 
     def likely(self, nodes: NewNodes) -> Prediction:
         """Return the likely outcome, which a screen has replayed."""
@@ -225,7 +235,8 @@ class Trials:
         size = min(max(size, _SCREEN_ORDERS_MIN), SCREEN_ORDERS)
         hard = nlargest(int(size * _HARD_SHARE), self._hardness, key=self._hardness.__getitem__)
         telling = (n for n in range(replayer.orders) if n % ORDER_KINDS in self._telling_kinds)
-        return [*dict.fromkeys(chain(hard, (LIKELY,), _MIXED_ORDERS, telling))][:size]
+        gradual = range(JoinTiming.GRADUALLY, replayer.orders, len(JoinTiming))
+        return [*dict.fromkeys(chain(hard, (LIKELY,), _MIXED_ORDERS, telling, gradual))][:size]
 
     def _defeats_of_larger(self, nodes: NewNodes) -> Iterator[int]:
         """Yield the orders that have defeated these nodes and more, the latest candidate first."""

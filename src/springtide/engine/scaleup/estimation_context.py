@@ -1,6 +1,6 @@
 """Prepares an estimate by evaluating pod classes on an empty template node."""
 
-from collections.abc import Hashable, Iterable, Mapping, Sequence
+from collections.abc import Container, Hashable, Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -35,6 +35,7 @@ from springtide.model.resource_claims import HeldClaim
 from springtide.model.resources import amount_list
 
 _LABEL_RULES: Final = frozenset({NodeAffinity.name, VolumeBinding.name, VolumeZone.name})
+_UNKNOWN: Final = object()
 _POOL_RULES: Final = frozenset({TaintToleration.name, NodeAffinity.name})
 _TEMPLATE_RULES: Final = _POOL_RULES | {NodeResourcesFit.name}
 """The filters whose rejections of an empty node depend on nothing but its template."""
@@ -203,8 +204,9 @@ def _rejections(
             kinds[keys] = _kinds(contexts, keys)
         # Most templates are of pools that the class does not tolerate or select.
         by_kind: dict[int, Rejection] = {}
+        still_fitting = _still_fitting(contexts, rows, pod_class)
         for context, row, kind, own in zip(contexts, rows, kinds[keys], results, strict=True):
-            if context.rejections and _is_settled(context, pod_class):
+            if context.rejections and (row in still_fitting or _is_settled(context, pod_class)):
                 continue
             if (rejection := by_kind.get(kind)) is None:
                 rejection = _rejection(context, pod_class, row)
@@ -212,6 +214,22 @@ def _rejections(
                     by_kind[kind] = rejection
             own[pod_class] = rejection
     return results
+
+
+def _still_fitting(
+    contexts: Sequence[EstimationContext], rows: Sequence[int], pod_class: PodClass
+) -> Container[int]:
+    """Return rows whose template took the class before, and whose filters alone say that it does."""
+    tables = contexts[0].tables
+    needs_devices = pod_class.device_requests or tables.claims_devices(pod_class)
+    if needs_devices or pod_class not in contexts[0].rejections:
+        return ()
+    passing = set(tables.candidates(pod_class).tolist())
+    return {
+        row
+        for context, row in zip(contexts, rows, strict=True)
+        if row in passing and context.rejections.get(pod_class, _UNKNOWN) is None
+    }
 
 
 def _selector_keys(pod_class: PodClass, tables: ClassTables) -> frozenset[str] | None:

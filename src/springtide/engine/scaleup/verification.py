@@ -11,6 +11,7 @@ from collections import defaultdict
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from enum import Enum, auto
 from functools import partial
+from itertools import islice
 from math import prod
 from typing import Final
 
@@ -281,18 +282,19 @@ class _ComponentVerifier:
         return _Failure.CUT_OFF
 
     def _bisect(self, least: ScaleUpPlan, most: ScaleUpPlan, trials: Trials) -> ScaleUpPlan:
-        """Return about the smallest plan from `least` to `most` that passes, or else `most`.
+        """Return about the smallest plan from `least` to `most` that holds, or else `most`.
 
-        The two differ in their last steps.
+        The two differ in their last steps. A plan that only just passes its screen would often fail
+        its check, so none is taken.
         """
         names, low = _new_nodes(most), len(_new_nodes(least))
         best, high = most, len(names)
-        if trials.failure(self._nodes(most)):
+        if not trials.holds_in_screen(self._nodes(most)):
             return most
         while high - low > PRECISION * len(names):
             middle = (low + high) // 2
             smaller = without_nodes(most, names[middle:], self.inputs.options)
-            if smaller is None or trials.failure(self._nodes(smaller)):
+            if smaller is None or not trials.holds_in_screen(self._nodes(smaller)):
                 low = middle + 1
             else:
                 best, high = smaller, middle
@@ -300,12 +302,19 @@ class _ComponentVerifier:
 
     def _balanced(self, packed: ScaleUpPlan, trials: Trials) -> ScaleUpPlan | None:
         """Return a plan with equal nodes in the zones that the pods spread over."""
-        mixes = list(balanced_mixes(packed, self.inputs, self._plain))
+        # Among many instance types, the packing also uses some that are too small for most pods.
+        mixes = (
+            mix
+            for mix in balanced_mixes(packed, self.inputs, self._plain)
+            if not trials.is_hopeless(self._nodes(mix))
+        )
         # The first mix often fails, so the second shares its run.
-        for some in (mixes[:2], *([mix] for mix in mixes[2:])):
+        some = list(islice(mixes, 2))
+        while some:
             first = trials.first_to_pass([Candidate(self._nodes(mix)) for mix in some])
             if first is not None:
                 return self._trim(some[first], trials, is_balanced=True)
+            some = list(islice(mixes, 1))
         return None
 
     def _with_unschedulable(self, packed: ScaleUpPlan) -> ScaleUpPlan:

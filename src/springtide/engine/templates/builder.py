@@ -6,8 +6,10 @@ are never guessed; they give a rejection. A new node does not inherit a node's d
 """
 
 import re
+from collections import defaultdict
 from collections.abc import Hashable, Mapping, Sequence
 from enum import StrEnum
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -99,14 +101,38 @@ def group_nodes(group: NodeGroup, nodes: Sequence[Node]) -> tuple[Node, ...]:
     return tuple(node for node in nodes if node.name in names) if names else ()
 
 
+class _NodesByLabel:
+    """An index of the nodes that were last asked about, as each of hundreds of groups asks in turn."""
+
+    def __init__(self) -> None:
+        self._last: tuple[Sequence[Node], dict[str, dict[str | None, list[Node]]]] = (), {}
+
+    def having(self, nodes: Sequence[Node], key: str, value: str) -> Sequence[Node]:
+        indexed, by_key = self._last
+        # A list may have changed since.
+        if nodes is not indexed or not isinstance(nodes, tuple):
+            by_key = {}
+            self._last = nodes, by_key
+        if key not in by_key:
+            by_value = defaultdict(list)
+            for node in nodes:
+                by_value[node.labels.get(key)].append(node)
+            by_key[key] = by_value
+        return by_key[key].get(value, ())
+
+
+_NODES_BY_LABEL: Final = _NodesByLabel()
+
+
 def _selected(selector: Selector | None, nodes: Sequence[Node]) -> list[Node]:
     if selector is None:
         return []
-    # Every group scans every node, so narrow the list with plain comparisons first.
-    for term in selector.requirements:
-        if term.operator is Operator.EQUALS:
-            key, values = term.key, term.values
-            nodes = [node for node in nodes if node.labels.get(key) in values]
+    required = [term for term in selector.requirements if term.operator is Operator.EQUALS]
+    if required:
+        term = next((term for term in required if term.key == INSTANCE_TYPE), required[0])
+        nodes = _NODES_BY_LABEL.having(nodes, term.key, term.values[0])
+    for term in required:
+        nodes = [node for node in nodes if node.labels.get(term.key) in term.values]
     return [node for node in nodes if selector.matches(node.labels)]
 
 
