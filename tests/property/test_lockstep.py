@@ -8,10 +8,16 @@ from itertools import compress
 import numpy as np
 import pytest
 
+from springtide.engine.placement.lockstep import usage
 from springtide.engine.placement.lockstep.counters import NotModelledError
 from springtide.engine.placement.lockstep.orders import LIKELY, draw_orders
 from springtide.engine.placement.lockstep.problem import Problem
-from springtide.engine.placement.lockstep.replay import PENDING, Outcomes, replay_orders
+from springtide.engine.placement.lockstep.replay import (
+    PENDING,
+    Outcomes,
+    keep_sample,
+    replay_orders,
+)
 from springtide.engine.placement.prediction import SchedulerPredictor
 from springtide.engine.placement.result import holding_of
 from springtide.engine.placement.scorer import PodScorer
@@ -123,6 +129,50 @@ def test_each_pod_gets_a_best_node_and_stays_pending_only_without_one(seed: int)
             cluster.follow(problem, outcomes, order, planned)
 
 
+def with_second_profile(documents: list[Json], seed: int) -> list[Json]:
+    """Give every other app a profile with other settings and weights."""
+    *objects, scheduler = documents
+    *_, other = pool_cluster(seed + 1, pools=1, apps=1)
+    weights = [{"name": name, "weight": 1 + seed % 5} for name in ("NodeAffinity", "ImageLocality")]
+    scores = {"enabled": weights, "disabled": [{"name": "PodTopologySpread"}] * (seed % 2)}
+    profile = other["profiles"][0] | {"schedulerName": "second", "plugins": {"score": scores}}
+    for pod in (obj for obj in objects if obj["kind"] == "Pod"):
+        if pod["metadata"]["labels"]["app"] in {"app-1", "app-3", "app-5"}:
+            pod["spec"]["schedulerName"] = "second"
+    return [*objects, scheduler | {"profiles": [*scheduler["profiles"], profile]}]
+
+
+@pytest.mark.parametrize("seed", sampled(range(60), 10))
+@pytest.mark.parametrize("is_numbered", [True, False], ids=["few states", "many states and shapes"])
+def test_the_pods_of_two_profiles_each_get_a_best_node_by_their_own_scores(
+    seed: int, monkeypatch: pytest.MonkeyPatch, *, is_numbered: bool
+) -> None:
+    if not is_numbered:
+        monkeypatch.setattr(usage, "STATES_MAX", 5)
+        monkeypatch.setattr(usage, "_FEW_SHAPES", 2 if seed % 4 < 2 else 32)
+    documents = with_second_profile(pool_cluster(seed, pools=1, apps=6), seed)
+    cluster = Cluster(*documents, per_group=1 + seed % 2)
+    problem = cluster.compile()
+
+    outcomes = replay(problem, len(cluster.workloads), seed)
+
+    assert len({workload.config for workload in cluster.workloads}) == 2
+    for order in range(ORDERS):
+        with cluster.overlay.trial():
+            cluster.follow(problem, outcomes, order, np.ones(problem.new_nodes, np.bool_))
+
+
+@pytest.mark.parametrize("seed", sampled(range(150), 10))
+def test_no_order_holds_for_pods_that_never_fit(seed: int) -> None:
+    cluster = Cluster(*pool_cluster(seed, pools=1, apps=3, nodes=3), per_group=seed % 2)
+    nodes = [partial(context.add, f"new-{number}") for number, context in cluster.new_nodes]
+    for count in range(1, len(cluster.pods) + 1):
+        pods = cluster.pods[:count]
+        if cluster.predictor.never_fit(pods, new_nodes=nodes):
+            replays = cluster.predictor.replayer(pods, new_nodes=nodes).check(nodes, 1)
+            assert replays.failed == replays.orders
+
+
 def dra_cluster(seed: int) -> list[Json]:
     """Return nodes with two models of cards, and pods that claim, select or request them."""
     rng, items = random.Random(seed), [dra.device_class(extendedResourceName=GPU)]
@@ -204,6 +254,18 @@ def test_in_a_large_cluster_the_search_may_miss_the_best_node() -> None:
     chosen = replay(problem, 1, 0).nodes[:, 0]
 
     assert 0 < np.count_nonzero(chosen == 150) < ORDERS
+
+
+@pytest.mark.parametrize("nodes", [255, 256, 300])
+def test_a_search_finds_consecutive_nodes_also_across_the_last_one(nodes: int) -> None:
+    feasible = np.tile(np.arange(nodes) % 5 > 0, (3, 1))
+    rows = np.flatnonzero(feasible[0])
+
+    keep_sample(feasible, np.full(3, 100), np.array([0, 0.25, 0.9]), np.ones(3, np.bool_))
+
+    for found, start in zip(feasible, (0, 0.25, 0.9), strict=True):
+        expected = np.roll(rows, -int(start * len(rows)))[:100]
+        assert np.flatnonzero(found).tolist() == sorted(expected.tolist())
 
 
 DISK = {"volumes": [{"name": "a", "awsElasticBlockStore": {"volumeID": "a"}}]}

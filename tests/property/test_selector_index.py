@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from springtide.base.selectors import Operator, Requirement, Selector
-from springtide.base.selectors.index import LabelSetIndex, SelectorIndex
+from springtide.base.selectors.index import LabelSetIndex, SelectorIndex, SelectorSet
 
 KEYS, VALUES = st.sampled_from("abc"), st.sampled_from("12")
 REQUIREMENTS = st.builds(
@@ -27,3 +27,10 @@ def test_candidates_include_each_match_once_and_in_order(selectors, label_sets):
     for selector in selectors:
         matches = [code for code, labels in enumerate(label_sets) if selector.matches(labels)]
         assert [c for c in by_labels.candidates(selector) if c in matches] == matches
+
+
+@given(st.lists(SELECTORS, max_size=3), st.dictionaries(KEYS, VALUES))
+def test_labels_are_ignored_if_no_selector_matches_with_or_without_them(selectors, labels):
+    is_matched = any(selector.matches(labels) or selector.matches({}) for selector in selectors)
+
+    assert SelectorSet(selectors).ignores(labels) is not is_matched

@@ -5,6 +5,7 @@ from collections.abc import Callable
 
 import msgspec
 
+from bench.realistic_features import node_pools
 from springtide.runtime import virtual_time
 from tests.support.builders.plain_pods import Json
 from tests.work import reports, servers
@@ -95,16 +96,20 @@ def in_each_form(subject, work, cluster) -> list[Case]:
     ]
 
 
+def with_node_pools(subject, work, cluster) -> list[Case]:
+    """Return a case on the production-like cluster, and one with open NodePools."""
+    twin = plain(subject, work, cluster, **PRODUCTION)
+    return [twin, *beside(twin, node_pools)]
+
+
 def differing(twin: Case, variant: str, **changes) -> Case:
     return msgspec.structs.replace(twin, variant=variant, twin=twin.variant, **changes)
 
 
 PRODUCTION = {"variant": "production", "sizes": (30, 60)}
-# For the features that make a report so slow that the usual sizes would take half a minute.
-TINY = {"variant": "tiny", "sizes": (2, 4)}
 
 PLAN = plain("plan", reports.plan, full)
-PLAN_TINY = plain("plan", reports.plan, full, **TINY)
+PLAN_PRODUCTION = plain("plan", reports.plan_with_queues, production, **PRODUCTION)
 PLAN_GANGS = plain("plan", reports.plan_without_new_nodes, roomy, gangs, variant="fitting-gangs")
 PLAN_OPTIMIZED = plain("plan-optimize", reports.plan_optimized, full, sizes=(3, 12))
 WHY = plain("why", reports.why, full, sizes=(3, 12))
@@ -121,31 +126,35 @@ GANG_SCHEDULER = plain("gang-scheduler", servers.gang_scheduler, roomy, volcano_
 _CASES = [
     PLAN,
     *beside(PLAN, claims, backed, hami, karpenter, sweep, shapes, spread, affinity, volumes, gangs),
+    *beside(PLAN, profile),
     differing(PLAN, "queues", features=(queues,), work=reports.plan_with_queues),
     differing(PLAN, "yaml", work=reports.plan_from_yaml),
-    PLAN_TINY,
-    *beside(PLAN_TINY, profile),
     PLAN_GANGS,
     *beside(PLAN_GANGS, topology),
     plain("plan", reports.plan, backlog, variant="backlog", sizes=(3, 12)),
-    plain("plan", reports.plan_with_queues, production, **PRODUCTION),
+    plain("plan", reports.plan, backlog, variant="many-pods", sizes=(51, 102)),
+    PLAN_PRODUCTION,
+    differing(
+        PLAN_PRODUCTION, "node_pools", features=(node_pools,), work=reports.plan_beside_karpenter
+    ),
     *in_each_form("plan", reports.plan_with_queues, whole_cards),
     PLAN_OPTIMIZED,
     *beside(PLAN_OPTIMIZED, hami),
     WHY,
     *beside(WHY, claims, backed, hami, karpenter, sweep, queues),
-    plain("why", reports.why, production, **PRODUCTION),
+    *with_node_pools("why", reports.why, production),
     *in_each_form("why", reports.why, whole_cards),
     WHY_FILE,
     differing(WHY_FILE, "anti-affinity", work=reports.why_of_exclusive_job_set),
     USAGE,
     *beside(USAGE, claims, backed, hami, karpenter, sweep),
+    *with_node_pools("usage", reports.usage, production),
     *in_each_form("usage", reports.usage, whole_cards),
     HEADROOM,
     *beside(HEADROOM, claims, backed, hami),
     CONSOLIDATE,
     *beside(CONSOLIDATE, claims, backed, hami, karpenter, spread),
-    plain("consolidate", reports.consolidate, production_at_night, **PRODUCTION),
+    *with_node_pools("consolidate", reports.consolidate, production_at_night),
     *in_each_form("consolidate", reports.consolidate, whole_cards_at_night),
     plain("consolidate-optimize", reports.consolidate_optimized, quiet),
     REPLAY,

@@ -44,6 +44,14 @@ def plan_with_queues(objects: list[Json], counter: CallCounter) -> None:
     assert any(pod["isQueued"] for pod in report["apart"])
 
 
+def plan_beside_karpenter(objects: list[Json], counter: CallCounter) -> None:
+    """Karpenter launches no node for a share of a card, so only such pods may be stuck."""
+    report = _report(counter, "plan", _dump(objects), code=1)
+    assert all("/share-" in pod for entry in report["stuck"] for pod in entry["pods"])
+    assert report["price"] > 0
+    assert report["scheduling"]["isReliable"]
+
+
 def plan_without_new_nodes(objects: list[Json], counter: CallCounter) -> None:
     report = _report(counter, "plan", _dump(objects))
     assert len(report["fitting"]) == len(pending_pods(objects))

@@ -186,6 +186,33 @@ def test_slices_that_change_give_the_state_of_a_full_build():
 
 
 @pytest.mark.exhaustive
+def test_equal_pods_share_a_class_until_a_new_selector_tells_them_apart():
+    def pod(name, avoided=""):
+        obj = stored(name, {"cpu": 1})
+        obj["metadata"]["labels"] = {"app": name}
+        term = {"topologyKey": "pool", "labelSelector": {"matchLabels": {"app": avoided}}}
+        if avoided:
+            obj["spec"]["affinity"] = {"podAntiAffinity": {REQUIRED: [term]}}
+        (result,) = decoded([obj]).pods
+        return result.key, result
+
+    def classes():
+        with cache.open(clock=MachineClock()) as state:
+            pods = (cache.pods[f"default/{name}"] for name in "abc")
+            return [
+                state.classifier.classify(pod).info.labels for pod in pods
+            ], state.snapshot.ledger
+
+    cache = ClusterCache(decoded([plain_node("n")]), PlacementPolicies())
+    for entry in (pod("a"), pod("b"), pod("c"), pod("guard", avoided="other")):
+        cache.set_pod(*entry)
+    before, ledger = classes()
+    cache.set_pod(*pod("rival", avoided="b"))
+
+    assert before == [(), (), ()]
+    assert classes() == ([(), (("app", "b"),), ()], ledger)
+
+
 def test_ledger_is_rebuilt_after_heavy_pod_churn():
     objects = decoded([hami_node("a-1", 1), running_pod("job"), running_pod("web")])
     cache, (job, web) = ClusterCache(decoded([]), PlacementPolicies()), objects.pods

@@ -116,12 +116,6 @@ class Trials:
         """Screen one candidate, and return whether no order so far has defeated it."""
         return self.failure(nodes) is None and not self._trial(nodes).replays.failed
 
-    def is_hopeless(self, nodes: NewNodes) -> bool:
-        """Return true only if no order can hold. For few pods, a screen finds that out as quickly."""
-        if len(self.pods) < MANY_PODS:
-            return False
-        return self._predictor.never_fit(self.pods, new_nodes=[*nodes.values()])
-
     def likely(self, nodes: NewNodes) -> Prediction:
         """Return the likely outcome, which a screen has replayed."""
         return self._trial(nodes).likely or self._predictor.place(

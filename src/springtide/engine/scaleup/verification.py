@@ -306,7 +306,7 @@ class _ComponentVerifier:
         mixes = (
             mix
             for mix in balanced_mixes(packed, self.inputs, self._plain)
-            if not trials.is_hopeless(self._nodes(mix))
+            if not self._predictor.never_fit(trials.pods, new_nodes=[*self._nodes(mix).values()])
         )
         # The first mix often fails, so the second shares its run.
         some = list(islice(mixes, 2))

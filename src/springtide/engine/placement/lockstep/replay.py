@@ -74,7 +74,6 @@ class _Lockstep:
         self._joined_at = np.full((count, problem.new_nodes), np.iinfo(np.intp).max)
         self._is_sampled = nodes > max(problem.samples.min(), NODES_MIN)
         self._is_random = orders.numbers != LIKELY
-        self._columns = np.arange(nodes, dtype=np.min_scalar_type(max(nodes, 2**8)))
         self._step = 0
 
     def run(self) -> Outcomes:
@@ -199,7 +198,7 @@ class _Lockstep:
         ties, joined = draws.astype(np.intp), self._joined[orders]
         if self._is_sampled:
             samples = problem.samples[problem.config_of[workloads], joined]
-            self._sample(feasible, samples, draws - ties, self._is_random[orders])
+            keep_sample(feasible, samples, draws - ties, self._is_random[orders])
         # A tie is worth less than any score, so a node that is not feasible never wins.
         totals = problem.ties.take(ties, axis=0)
         totals += scores * feasible
@@ -214,22 +213,6 @@ class _Lockstep:
         self._queue[orders, positions] = self._nobody
         self._place(orders, workloads, nodes)
 
-    def _sample(self, feasible: Bool, samples: Rows, starts: Float64, is_random: Bool) -> None:
-        """In a large cluster, keep only the nodes that one search finds from a start in [0, 1)."""
-        cells = feasible.ravel().nonzero()[0]
-        bounds = cells.searchsorted(np.arange(0, feasible.size + 1, feasible.shape[1]))
-        counts = bounds[1:] - bounds[:-1]
-        if not len(some := ((counts > samples) & is_random).nonzero()[0]):
-            return
-        counts, bounds = counts[some], bounds[some]
-        skipped = (starts[some] * counts).astype(np.intp)
-        first = cells[bounds + skipped]
-        last = cells[bounds + (skipped + samples[some] - 1) % counts]
-        # Unsigned numbers wrap around, as the search does after the last node.
-        unsigned = self._columns.dtype
-        distances = self._columns - (first % feasible.shape[1]).astype(unsigned)[:, None]
-        feasible[some] &= distances <= (last - first).astype(unsigned)[:, None]
-
     def _place(self, orders: Rows, workloads: Rows, nodes: Rows) -> None:
         self._problem.counters.add(orders, workloads, nodes)
         scores = self._usage.place(orders, self._problem.resources.shape_of[workloads], nodes)
@@ -242,3 +225,21 @@ class _Lockstep:
         if self._may_unblock:
             unblocked = self._unblocks.take(workloads, axis=0) & self._has_room.take(orders, axis=0)
             self._is_open[orders] |= unblocked
+
+
+def keep_sample(feasible: Bool, samples: Rows, starts: Float64, is_random: Bool) -> None:
+    """In a large cluster, keep only the nodes [O, N] that each search finds from its start in [0, 1)."""
+    cells = feasible.ravel().nonzero()[0]
+    bounds = cells.searchsorted(np.arange(0, feasible.size + 1, feasible.shape[1]))
+    counts = bounds[1:] - bounds[:-1]
+    if not len(some := ((counts > samples) & is_random).nonzero()[0]):
+        return
+    counts, bounds = counts[some], bounds[some]
+    skipped = (starts[some] * counts).astype(np.intp)
+    first = cells[bounds + skipped]
+    last = cells[bounds + (skipped + samples[some] - 1) % counts]
+    # Unsigned numbers wrap around, as the search does after the last node.
+    width = feasible.shape[1]
+    unsigned = np.min_scalar_type(width)
+    distances = np.arange(width, dtype=unsigned) - (first % width).astype(unsigned)[:, None]
+    feasible[some] &= distances <= (last - first).astype(unsigned)[:, None]
