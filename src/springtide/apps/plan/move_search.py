@@ -5,6 +5,7 @@ plans the components on the nodes as they are, and again those that the moves ch
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
+from functools import cache
 from math import inf
 from typing import Final
 
@@ -167,31 +168,31 @@ class _MoveSearch:
         gangs = self._state.snapshot.gangs
         in_domains = {pod.uid for gang in gangs if gang.topology for pod in gang.pods}
         by_class: dict[PodClass, list[Pod]] = {}
+        is_worth = cache(self._is_worth)
         for pod in sorted(waiting, key=lambda pod: -pod.spec.priority):
             needs_node = pod.uid in bought or pod.uid not in placed
             if needs_node and classify(pod) in self._usable and not self._evaluation.blocker(pod):
                 by_class.setdefault(classify(pod), []).append(pod)
         for pod_class, pods in by_class.items():
             groups = {bought.get(pod.uid, "") for pod in pods}
+            needs_devices = bool(class_size(pod_class)[0] or pod_class.device_requests)
             nodes = [
                 name
                 for name in self._usable[pod_class]
                 if not self._emptier.is_empty(name)
-                and any(self._is_worth(name, pods[0], group) for group in groups)
+                and any(is_worth(name, group, needs_devices=needs_devices) for group in groups)
             ]
             # Only the planner knows in which domain a gang fits.
             if nodes:
                 yield NodeDemand(nodes, len(nodes if pods[0].uid in in_domains else pods))
 
-    def _is_worth(self, name: str, pod: Pod, group: str) -> bool:
+    def _is_worth(self, name: str, group: str, *, needs_devices: bool) -> bool:
         """Return false if a node is better removed than given to a pod, for which a `group` grows."""
         if group and is_like(self._cluster, name, self._groups[group]):
             return True
-        pod_class = self._state.classifier.classify(pod)
-        needs_devices = class_size(pod_class)[0] or pod_class.device_requests
         price = self._groups[group].group.price if group else None
         is_dearer = self._cluster.price_of(name) > (inf if price is None else price)
-        return not is_dearer and bool(needs_devices or not self._emptier.has_devices(name))
+        return not is_dearer and (needs_devices or not self._emptier.has_devices(name))
 
     def _is_changed(self, part: PlanInput, emptied: EmptiedNodes) -> bool:
         """Return false only if a component's pods have no tie to the moved pods or their nodes."""

@@ -14,7 +14,7 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.base.selectors import MalformedSelectorError
+from springtide.base.selectors import MalformedSelectorError, Selector
 from springtide.base.selectors.index import LabelSetIndex
 from springtide.engine.placement.classes import PodClass, PodClassifier, without_constraints
 from springtide.engine.placement.plain_nodes import counts_only
@@ -199,8 +199,13 @@ def _join_by_rules(
     index = LabelSetIndex(pod.labels.items() for _, pod in members)
     # A rule may select every other workload. Those that share a node need no test for that.
     roots = sets.roots.tolist()
+    rules: dict[Hashable, list[tuple[Selector, Sequence[str] | None]]] = {}
     for owner, pod in members:
-        for selector, namespaces in scoring.rule_selectors(pod):
+        # The new nodes of all groups have pods of the same few DaemonSets.
+        key = (pod.spec, pod.namespace, id(pod.labels), pod.owner, pod.preferences)
+        if key not in rules:
+            rules[key] = list(scoring.rule_selectors(pod))
+        for selector, namespaces in rules[key]:
             candidates = (members[position] for position in index.candidates(selector))
             selected = [
                 member
