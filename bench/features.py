@@ -32,7 +32,7 @@ from bench.subprocesses import CommandCost, run_command
 
 SIZES = sized((100, 1000), tiny=(20, 30))
 REPEAT = sized(3, tiny=1)
-SEED = 11
+SEED = 47
 PLAIN = "plain"
 FEATURES = {"NodePools": node_pools, "sweep": sweep, "second profile": second_profile}
 COMMANDS = {

@@ -8,7 +8,8 @@ others get it at the daily peak.
 Each command is compared with *loading*: a process that only decodes the same dump and builds the
 cluster state. `why -f job` explains one new Job. `why` without a name covers all pending pods, the
 verdicts of 100 jobs, and the causes of all jobs. `plan --optimize` is `plan --optimize cost`. The
-autoscaler's figure is for its first loop, with a filled cache.
+autoscaler's figure is for its first loop, with a filled cache. The *gap* includes the nodes that
+only kube-scheduler's choices make necessary, which the lower bound leaves out.
 
 Each command runs once, on one cluster. Clusters from other seeds differ by up to a half, and a
 machine's speed varies by a third or more, so close figures cannot be ranked.

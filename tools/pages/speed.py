@@ -11,6 +11,7 @@ from tools.pages.common import table
 SECTIONS = {
     "Reports": {
         "realistic": "A production-like cluster",
+        "features": "NodePools, sweeps and scheduler profiles",
         "large_cluster": "A large, uniform cluster",
         "live_reports": "A live cluster",
         "command": "Start-up",

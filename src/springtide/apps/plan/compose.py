@@ -406,6 +406,8 @@ def _surplus_reason(steps: Sequence[PlanStep]) -> str:
         return f"it scales only to 0 or {group.max_size} nodes"
     if steps[-1].size_after == group.min_size:
         return f"its minimum size is {group.min_size}"
+    if steps[0].is_balanced:
+        return "kube-scheduler's choices depend on the order of arrival"
     return "pods fit on other new nodes"
 
 

@@ -82,6 +82,7 @@ def _growing(
                 size_after=sized.size + count,
                 nodes=(),
                 reason=f"balanced for the pods that spread over {key}",
+                is_balanced=True,
             )
             for sized, _ in mix
         )

@@ -89,6 +89,7 @@ class PlanStep(msgspec.Struct, frozen=True, kw_only=True):
 
     `is_min_size` marks a step that only enforces the minimum size, and `is_spare` one that only
     kube-scheduler's choices make necessary, for the pods with the keys in `spare_for`.
+    `is_balanced` marks a step of a plan with equal zones, which replaces a packing that can fail.
     """
 
     group: NodeGroup
@@ -100,6 +101,7 @@ class PlanStep(msgspec.Struct, frozen=True, kw_only=True):
     is_min_size: bool = False
     is_spare: bool = False
     spare_for: frozenset[str] = frozenset()
+    is_balanced: bool = False
 
 
 class ConstraintKind(Enum):

@@ -278,10 +278,10 @@ def labelled(group: Json, labels: dict[str, str]) -> Json:
     return group | {"template": group["template"] | {"labels": labels}}
 
 
-def spread(name: str, replicas: int) -> Json:
+def spread(name: str, replicas: int, *, gpus: int = 1) -> Json:
     rule = {"maxSkew": 1, "topologyKey": ZONE, "whenUnsatisfiable": "DoNotSchedule"}
     rule |= {"labelSelector": {"matchLabels": {"app": name}}}
-    return deployment(name, replicas, 1, topologySpreadConstraints=[rule])
+    return deployment(name, replicas, gpus, topologySpreadConstraints=[rule])
 
 
 def zonal(*, max_size: int = 100) -> list[Json]:
@@ -297,6 +297,18 @@ def test_pods_that_spread_over_zones_get_nearly_equal_nodes_in_each() -> None:
     assert report.is_satisfied
     assert max(sizes(report).values()) - min(sizes(report).values()) <= 2
     assert sum(len(node.pods) for group in report.groups for node in group.nodes) == 60
+
+
+def test_an_empty_node_of_a_balanced_mix_is_put_down_to_the_order_of_arrival() -> None:
+    whole = spread("whole", 2, gpus=4)
+
+    report = plan(*zonal(), spread("pair", 1, gpus=2), whole, spread("web", 6))
+
+    (why,) = (group.why for group in report.groups if len(group.nodes) < sizes(report)[group.name])
+    assert why == (
+        f"balanced for the pods that spread over {ZONE}; 1 more than the pods need, "
+        "because kube-scheduler's choices depend on the order of arrival"
+    )
 
 
 @pytest.mark.exhaustive
