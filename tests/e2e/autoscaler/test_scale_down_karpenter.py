@@ -3,8 +3,6 @@
 Springtide has the chart's permissions. A node has one T4, which registers long after the node.
 """
 
-import os
-import signal
 from contextlib import contextmanager
 
 import pytest
@@ -119,13 +117,13 @@ def nodes_of_pods(cluster):
 
 
 @contextmanager
-def paused(cluster, program):
-    process_id = cluster.plane.processes.process_id(program)
-    os.kill(process_id, signal.SIGSTOP)
+def stopped_scheduler(cluster):
+    """After SIGSTOP instead, kube-scheduler could bind a pod before it has seen the drain's taint."""
+    cluster.plane.stop("kube-scheduler")
     try:
         yield
     finally:
-        os.kill(process_id, signal.SIGCONT)
+        cluster.plane.start("kube-scheduler")
 
 
 def assert_nothing_moves(cluster, history):
@@ -269,7 +267,7 @@ def test_a_companion_killed_between_two_evictions_buys_no_second_successor(clust
 
     with recording(cluster.sandbox, NODE_CLAIMS) as history:
         # The second eviction has to wait until the first pod's replacement has been scheduled.
-        with paused(cluster, "kube-scheduler"):
+        with stopped_scheduler(cluster):
             drift(cluster)
             eventually(history.evictions, bool)
 

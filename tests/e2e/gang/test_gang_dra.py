@@ -126,9 +126,10 @@ def test_kube_scheduler_splits_the_job_or_leaves_inference_waiting(cluster, supp
 
         if supply is Supply.PLUGIN:
             cluster.wait("chat", 2)
-            assert len(peak.ranks().items() & before.items()) == 1
+            (kept,) = peak.ranks().items() & before.items()
             peak.scale(1)
-            assert nodes_of(peak.wait_for_ranks()) == nodes_of(before)
+            # The ReplicaSet may remove either replica, so the other rank gets either node.
+            assert kept in peak.wait_for_ranks().items()
         else:
             eventually(lambda: str(cluster.pods("chat")), lambda text: "Unschedulable" in text)
             consistently(peak.ranks, before.__eq__, for_s=15)
