@@ -291,3 +291,13 @@ def test_desired_count_of_a_live_deployment_is_from_its_replica_set():
     }
 
     assert [(row.current, row.desired) for row in report(objects).draining] == [(2, 1)]
+
+
+def test_demo_advises_no_removal_in_the_group_that_grows():
+    builder = ReportBuilder(PlacementPolicies(), group_by_label="", previous=DecodedInput())
+    decoded = builder.with_groups(decode([InputSource("test", dump(peak()))]))
+    reports = builder.count(decoded)
+    consolidation = builder.simulate("consolidation", decoded, reports["counted"])
+
+    assert [row.group for row in reports["underWay"].new_nodes] == ["l40s-inference"]
+    assert [node.pool for node in consolidation.removable] == ["a10g-notebooks"]
