@@ -10,6 +10,6 @@ from springtide._compat import AliasFinder
 
 __all__ = ["__version__"]
 
-__version__ = "0.6.0"
+__version__ = "0.7.0"
 
 sys.meta_path.insert(0, AliasFinder)
