@@ -31,12 +31,13 @@ class Endpoint(msgspec.Struct, frozen=True, kw_only=True):
     """A port, and the credentials with which it is called."""
 
     port: int
+    host: str = HOST
     tls: ssl.SSLContext | None = None
     token: str | None = None
 
     @property
     def address(self) -> str:
-        return f"{HOST}:{self.port}"
+        return f"{self.host}:{self.port}"
 
     @property
     def url(self) -> str:

@@ -9,6 +9,7 @@ from tests.compat.releases import (
     v0_4_0,
     v0_5_0,
     v0_6_0,
+    v0_7_0,
 )
 
 RELEASES = (
@@ -20,4 +21,5 @@ RELEASES = (
     v0_4_0.RELEASE,
     v0_5_0.RELEASE,
     v0_6_0.RELEASE,
+    v0_7_0.RELEASE,
 )

@@ -1,0 +1,54 @@
+"""What commands make of the stored data of 0.7.0. The cases have the form of `commands_0_6_0`."""
+
+from tests.compat.checks import why_situations
+from tests.compat.checks.commands_0_6_0 import JSON, objects_of, report_of, with_and_without
+from tests.compat.freezing.writers_0_6_0 import INJECT
+from tests.compat.freezing.writers_0_7_0 import CHAT, FIXTURES, TARGET_LOAD
+from tests.compat.harness.autoscaler import COMPANION_STATUS
+from tests.compat.harness.files import read_json
+from tests.compat.harness.stored_clusters import stored_objects, without_fields
+
+
+def injected_items():
+    return read_json(FIXTURES / "stored/injected-leader.json.gz")["items"]
+
+
+def target_load(sources):
+    command = f"{INJECT} {TARGET_LOAD}".split()
+    variants = {
+        "chart": [*command, "-f", CHAT, *JSON],
+        "output": [*command, *sources.file(injected_items()), *JSON],
+    }
+    yield "objects: replicas inject --target-load", variants, objects_of
+
+
+def drains(sources):
+    stored = stored_objects(FIXTURES, "drains")
+
+    def drifted(done):
+        return [[node["name"], node["reason"]] for node in report_of(done)["driftedNodes"]]
+
+    flags = ["--status-config-map-name", COMPANION_STATUS, *sources.live(stored), *JSON]
+    yield "stored: driftedNodes", {"with": ["autoscaler", "status", *flags]}, drifted
+
+    def removable(done):
+        return [node["name"] for node in report_of(done)["removable"]]
+
+    items = without_fields(stored, "budgets")
+    variants = with_and_without("consolidate", sources.live, items, "scaleDown")
+    yield "stored: scaleDown of only the groups that a companion drains", variants, removable
+
+
+def failing(sources):
+    def jobs(done):
+        found = report_of(done).get("failing", ())
+        return [{"job": each["why"]["job"], "pods": each["pods"]} for each in found]
+
+    variants = {}
+    for situation in (why_situations.device_container_crashes, why_situations.running):
+        objects = situation().cluster()
+        variants[situation.__name__] = ["why", "-A", *sources.file(objects), *JSON]
+    yield "json: failing in why", variants, jobs
+
+
+CASES = (target_load, drains, failing)
