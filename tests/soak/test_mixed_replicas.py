@@ -9,24 +9,17 @@ import pytest
 from examples.rooms import demo
 from examples.rooms.process_manager import ROOT, ProcessManager
 from tests.support.harness.etcd import MISSING, program
-
-RELEASE_COMMITS = {
-    "0.1.0": "b7ea037",
-    "0.1.0.post1": "a459451d",
-    "0.2.0": "c36da886",
-    "0.4.0": "9a566694",
-    "0.5.0": "797783e8",
-}
+from tests.support.releases import COMMITS
 
 pytestmark = [pytest.mark.skipif(not program(), reason=MISSING), pytest.mark.timeout(400)]
 
 
-@pytest.fixture(scope="module", params=list(RELEASE_COMMITS))
+@pytest.fixture(scope="module", params=list(COMMITS))
 def released(request, tmp_path_factory):
     """A command prefix under which Python imports the released library and example."""
     folder = tmp_path_factory.mktemp("release")
     archive = subprocess.check_output(
-        ["git", "archive", RELEASE_COMMITS[request.param], "src", "examples"], cwd=ROOT
+        ["git", "archive", COMMITS[request.param], "src", "examples"], cwd=ROOT
     )
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     prefix = ["env", "PYTHONSAFEPATH=1", f"PYTHONPATH={folder}/src:{folder}"]

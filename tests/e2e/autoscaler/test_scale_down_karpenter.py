@@ -3,6 +3,7 @@
 Springtide has the chart's permissions. A node has one T4, which registers long after the node.
 """
 
+from collections import Counter
 from contextlib import contextmanager
 
 import pytest
@@ -26,6 +27,7 @@ from tests.e2e.support.autoscaler.sandbox import WAIT_S, running_sandbox
 from tests.e2e.support.autoscaler.t4_cluster import REPLICA_SETS, SETTLE_S, pod_spec
 from tests.e2e.support.objects import PODS, a_pod
 from tests.support.harness.polling import consistently, eventually
+from tests.support.releases import previous_release
 
 pytestmark = [pytest.mark.timeout(900), pytest.mark.linux]
 
@@ -278,6 +280,38 @@ def test_a_companion_killed_between_two_evictions_buys_no_second_successor(clust
         assert_is_replaced(cluster, history, old)
 
     report(describe(history, old))
+
+
+@pytest.mark.soak
+def test_a_drain_of_the_previous_release_is_finished_after_an_upgrade(cluster, tmp_path):
+    previous = previous_release(tmp_path).executable
+    cluster.start_springtide(executable=previous)
+    # A card holds only one of these pods, and two of the others beside it.
+    cluster.sandbox.wait_for_pods(cluster.add_replica_set("large", 2, pod_spec(mib=8000)))
+    cluster.fill_nodes(4, mib=3000)
+    cluster.limit_evictions(0)
+    cluster.plane.request("DELETE", f"{REPLICA_SETS}/large")
+    cluster.sandbox.wait_for_pods(4)
+    assert sorted(Counter(nodes_of_pods(cluster)).values()) == [2, 2]
+    cluster.plane.stop("autoscaler")
+    cluster.allow_evictions()
+    cluster.limit_evictions(1)
+
+    with recording(cluster.sandbox, NODE_CLAIMS) as history:
+        # The second eviction has to wait until the first pod's replacement has been scheduled.
+        with stopped_scheduler(cluster):
+            cluster.start_springtide(DRAINS, executable=previous)
+            eventually(history.evictions, bool)
+
+            cluster.plane.stop("autoscaler")
+            assert len(history.evictions()) == 1
+        cluster.start_springtide(DRAINS)
+
+        eventually(cluster.requests, lambda names: len(names) == 1, timeout_s=WAIT_S)
+        cluster.sandbox.wait_for_pods(4)
+
+    assert nodes_of_pods(cluster) == 4 * list(cluster.gpu_nodes())
+    assert (len(history.evictions()), new_claims(history)) == (2, {})
 
 
 def test_half_empty_nodes_are_drained_only_after_a_budget_of_zero_is_raised(cluster):

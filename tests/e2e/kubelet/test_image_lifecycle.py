@@ -15,11 +15,11 @@ from tests.e2e.support.kubelet.configuration import NODE
 from tests.e2e.support.objects import NODES, PODS, a_pod, annotations
 from tests.support.builders.node_groups import device_profile, node_group, node_groups
 from tests.support.harness.polling import consistently, eventually
+from tests.support.releases import COMMITS, PREVIOUS
 from tools.kubectl import find_kubectl
 
 pytestmark = [pytest.mark.linux, pytest.mark.soak, pytest.mark.timeout(900)]
 
-RELEASED = "797783e8"
 APART = "springtide-placeholders"
 POOL = {"pool": "gpu"}
 AMOUNTS = {"cpu": "24", "memory": "96Gi", "pods": "110"}
@@ -146,10 +146,17 @@ def test_turning_the_autoscaler_off_removes_only_its_marks(cluster):
     assert {"ConfigMap/springtide-gang-status", "Lease/springtide-gang"} <= set(left)
 
 
-def test_the_last_release_upgrades_and_rolls_back_without_asking_for_a_node_twice(cluster):
-    install(cluster, cluster.load(RELEASED), *companion(cluster))
+@pytest.mark.parametrize(
+    ("release", "old_namespace"),
+    [(COMMITS["0.5.0"], "kube-system"), (PREVIOUS, APART)],
+    ids=["0.5.0", "previous"],
+)
+def test_a_release_upgrades_and_rolls_back_without_asking_for_a_node_twice(
+    cluster, release, old_namespace
+):
+    install(cluster, cluster.load(release), *companion(cluster))
     add_pod(cluster, "first")
-    wait_for(cluster, "kube-system")
+    wait_for(cluster, old_namespace)
     before = placeholders(cluster)
 
     cluster.helm("upgrade", "springtide", *cluster.load().arguments, "--reuse-values")
@@ -158,7 +165,7 @@ def test_the_last_release_upgrades_and_rolls_back_without_asking_for_a_node_twic
 
     # An old and a new placeholder need a node each, and both go once they have one.
     add_pod(cluster, "second")
-    wait_for(cluster, "kube-system", APART)
+    wait_for(cluster, old_namespace, APART)
     join(cluster, "gpu-0")
     bound = cluster.plane.request("GET", "/api/v1/pods?fieldSelector=spec.nodeName=gpu-0")["items"]
     assert sum("placeholder" in pod["metadata"]["name"] for pod in bound) == 1
@@ -171,7 +178,7 @@ def test_the_last_release_upgrades_and_rolls_back_without_asking_for_a_node_twic
 
     def has_moved(found):
         assert len(found) <= 1
-        return found == ["kube-system"]
+        return found == [old_namespace]
 
     eventually(lambda: namespaces(cluster), has_moved, timeout_s=WAIT_S)
     cluster.wait_for_rollout()

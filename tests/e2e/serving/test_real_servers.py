@@ -27,6 +27,7 @@ from tests.e2e.support.serving.manifests import (
 from tests.e2e.support.serving.servers import HAPROXY, LLAMA_SERVER, SLOTS, completion
 from tests.e2e.support.serving.workload import WAIT_S, ServingWorkload, serving_workload
 from tests.support.harness.polling import consistently, eventually
+from tests.support.releases import COMMITS, PREVIOUS
 
 pytestmark = [pytest.mark.linux, pytest.mark.timeout(900)]
 
@@ -42,10 +43,8 @@ ORDERS = frozenset(product(SORT_KEYS, (True, False)))
 # With these bounds, chance misses one of the orders less than once in 10,000 runs.
 UPDATES_MAX, CRASHES_MAX = 8, 24
 
-RELEASE_WITH_RANKS = "9a566694"
-"""0.4.0, whose members leave a Deployment's Service by their rank."""
-RELEASE_WITH_VICTIMS = "797783e8"
-"""0.5.0."""
+RELEASE_WITH_RANKS = COMMITS["0.4.0"]
+"""Its members leave a Deployment's Service by their rank."""
 
 both_kinds = pytest.mark.parametrize("kind", ["StatefulSet", "Deployment"])
 deployment = pytest.mark.parametrize("kind", ["Deployment"])
@@ -312,8 +311,9 @@ def test_upgrade_from_members_with_ranks_keeps_the_endpoints(workload, replicas,
 
 @pytest.mark.soak
 @both_kinds
-def test_upgrade_in_the_middle_of_a_released_scale_down_cuts_no_session(workload):
-    workload.extra_patch = released_sidecar(workload.cluster, RELEASE_WITH_VICTIMS)
+@pytest.mark.parametrize("release", [COMMITS["0.5.0"], PREVIOUS], ids=["0.5.0", "previous"])
+def test_upgrade_in_the_middle_of_a_released_scale_down_cuts_no_session(workload, release):
+    workload.extra_patch = released_sidecar(workload.cluster, release)
     first, second, third = start(workload, 3)
     workload.extra_patch = {}
     # The update of a StatefulSet takes its drained pods for available, so two must stay.

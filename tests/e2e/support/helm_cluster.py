@@ -107,9 +107,9 @@ class HelmCluster:
             for probe in {"livenessProbe", "readinessProbe"} & container.keys():
                 self._wait(name, container, container[probe]["httpGet"])
 
-    def run_pod(self, pod, *, prefix="", scheduler=SCHEDULER):
+    def run_pod(self, pod, *, prefix="", scheduler=SCHEDULER, executable=EXECUTABLE):
         """Run the containers of a pod that a controller has created, as `prefix` and their names."""
-        programs = {"springtide": [EXECUTABLE], "scheduler": scheduler}
+        programs = {"springtide": [executable], "scheduler": scheduler}
         name, spec = pod["metadata"]["name"], pod["spec"]
         containers = [item | {"name": prefix + item["name"]} for item in spec["containers"]]
         for container in containers:

@@ -7,7 +7,7 @@ import pytest
 from tests.e2e.support.tide.bed import running_bed
 from tests.e2e.support.tide.narration import print_record
 from tests.e2e.support.tide.runner import play
-from tests.e2e.support.tide.scenario import Scenario, generate
+from tests.e2e.support.tide.scenario import Moment, Scenario, generate
 
 pytestmark = [pytest.mark.linux, pytest.mark.timeout(900)]
 
@@ -38,3 +38,15 @@ def test_full_pool_with_a_hold_evicts_training_once_and_keeps_its_nodes(seed, tm
 @pytest.mark.parametrize("seed", [1, *MORE_SEEDS[1::2]])
 def test_pool_with_room_buys_nodes_and_evicts_nothing(seed, tmp_path):
     assert broken_promises(generate(seed, can_buy=True), tmp_path) == {}
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize(
+    ("can_buy", "moment"),
+    [(False, Moment.PEAK), (True, Moment.MAKING_ROOM), (False, Moment.DRAINING)],
+    ids=["peak", "purchase", "drain"],
+)
+def test_previous_release_is_upgraded_in_the_middle_of_a_tide(can_buy, moment, tmp_path):
+    scenario = Scenario(can_buy=can_buy, has_hold=not can_buy, is_upgraded=True, moment=moment)
+
+    assert broken_promises(scenario, tmp_path) == {}

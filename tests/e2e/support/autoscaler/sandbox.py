@@ -45,7 +45,9 @@ class Sandbox:
         self._autoscalers = set()
         self._accounts = {}
 
-    def start_autoscaler(self, *flags, name="autoscaler", wait=True, timers=SHORT_TIMERS):
+    def start_autoscaler(
+        self, *flags, name="autoscaler", wait=True, timers=SHORT_TIMERS, executable=EXECUTABLE
+    ):
         """Start it with the chart's permissions, and with short timers, which `flags` override."""
         if (values := chart_values(flags)) not in self._accounts:
             account = f"autoscaler-{len(self._accounts)}"
@@ -53,7 +55,7 @@ class Sandbox:
         access, variables = self._accounts[values]
         address = f"127.0.0.1:{free_port()}"
         command = [
-            EXECUTABLE,
+            executable,
             "autoscaler",
             f"--kubeconfig={access}",
             f"--address={address}",

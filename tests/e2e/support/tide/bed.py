@@ -11,6 +11,7 @@ import subprocess
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from pathlib import Path
 
 import pytest
@@ -31,9 +32,11 @@ from tests.e2e.support.tide.history import INFERENCE
 from tests.e2e.support.tide.scenario import EXECUTOR, SERVERS, Scenario
 from tests.support.fakes.inference_server import InferenceServer
 from tests.support.harness.polling import eventually
+from tests.support.releases import Checkout, previous_release
 from tools.chart import CHART
 from tools.kubectl import helm_path
 
+CURRENT = Checkout(EXECUTABLE, CHART)
 LOGGED_FAULTS = ("Traceback", "is forbidden: User", '"event":"bug"')
 
 
@@ -54,6 +57,10 @@ class Bed(FullStack):
         super().__init__(cluster.plane, folder)
         self.cluster = cluster
         self.scenario = scenario
+        self._release = CURRENT
+        if scenario.is_upgraded:
+            (folder / "previous").mkdir()
+            self._release = previous_release(folder / "previous")
         # Replicas have fixed ports, so tides that run side by side need addresses of their own.
         subnet = 100 + os.getpid() % 150
         self.llm = _Inference(self, StackIdentity(name=INFERENCE), subnet=subnet)
@@ -64,7 +71,9 @@ class Bed(FullStack):
         start_kwok(self.plane, [self.write(name, stage) for name, stage in stages.items()])
         register_nodes_like_a_kubelet(self.plane)
         overrides = self.write("overrides", example.overrides(self.scenario, self.prometheus))
-        self.cluster.helm("install", "springtide", CHART, "-f", example.VALUES, "-f", overrides)
+        self.cluster.helm(
+            "install", "springtide", self._release.chart, "-f", example.VALUES, "-f", overrides
+        )
         with ThreadPoolExecutor() as pool:
             list(pool.map(self.start, set(SERVERS) - {EXECUTOR}))
 
@@ -74,7 +83,9 @@ class Bed(FullStack):
         self.start(EXECUTOR)
 
     def start(self, server: str) -> None:
-        self.cluster.run_pod(self._pod(server), prefix="chart-")
+        self.cluster.run_pod(
+            self._pod(server), prefix="chart-", executable=self._release.executable
+        )
         if server == "extender":
             service = self.cluster.get(f"{self.cluster.core}/services/springtide-extender-leader")
             eventually(lambda: self.cluster.backend(service, 443), bool)
@@ -84,9 +95,22 @@ class Bed(FullStack):
         access = f"--kubeconfig={self.plane.kubeconfig('admin')}"
         return serve_page(self.plane.processes, "ui", "-A", access)
 
-    def kill(self, server: str) -> None:
+    def kill(self, server: str, sig: signal.Signals = signal.SIGKILL) -> None:
         for container in self._pod(server)["spec"]["containers"]:
-            self.plane.stop(f"chart-{container['name']}", sig=signal.SIGKILL)
+            self.plane.stop(f"chart-{container['name']}", sig=sig)
+
+    def upgrade(self) -> None:
+        """Replace all servers at once, with the guide's command."""
+        self._release = CURRENT
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(partial(self.kill, sig=signal.SIGTERM), SERVERS))
+            old = {self._pod(server)["metadata"]["name"] for server in SERVERS}
+            self.cluster.helm("upgrade", "springtide", CHART, "--reset-then-reuse-values")
+            eventually(
+                lambda: self.cluster.get(f"{self.cluster.core}/pods")["items"],
+                lambda pods: old.isdisjoint(pod["metadata"]["name"] for pod in pods),
+            )
+            list(pool.map(self.start, SERVERS))
 
     def write(self, name: str, document: Object) -> str:
         path = self.folder / f"{name}.json"

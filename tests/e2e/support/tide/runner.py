@@ -162,6 +162,8 @@ class _Tide:
             self._history.add(Kind.SERVER_KILLED, server)
             self._bed.start(server)
             self._history.add(Kind.SERVER_READY, server)
+        if self._scenario.is_upgraded:
+            self._bed.upgrade()
         self._bed.kubectl("scale", f"deployment/{SHARING}", "--replicas=2")
 
     def _try_scale_down(self) -> None:

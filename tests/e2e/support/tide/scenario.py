@@ -35,8 +35,10 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     linger_s: int = 3
     """How long the last stream of a draining replica lasts."""
     killed: str = ""
+    is_upgraded: bool = False
+    """Whether the chart and its servers begin as the previous release."""
     moment: Moment = Moment.PEAK
-    """When that server is killed, and a second pod asks for a shared card."""
+    """When that server is killed or the chart is upgraded, and a second pod asks for a shared card."""
 
     @property
     def peak_nodes(self) -> int:
