@@ -49,7 +49,10 @@ class _Resources(msgspec.Struct, frozen=True, rename="pascal"):
 
 
 class VolcanoTask(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
-    """A pod. Volcano's Binding will carry `pod_annotations`, as of the start of its session."""
+    """A pod. Volcano's Binding will carry `pod_annotations`, as of the start of its session.
+
+    A `best_effort` pod requests nothing, so the action `backfill` places it.
+    """
 
     uid: str = msgspec.field(name="UID")
     status: int
@@ -58,6 +61,7 @@ class VolcanoTask(msgspec.Struct, frozen=True, kw_only=True, rename="pascal"):
     resreq: _Resources | None = None
     pod: _Pod | None = None
     pod_annotations: dict[str, str] | None = None
+    best_effort: bool = False
 
     @property
     def has_claims(self) -> bool:
@@ -83,6 +87,14 @@ class TaskRequest(msgspec.Struct, frozen=True):
     nodes: list[_Node] | None = None
 
 
+def needs_scores(request: object) -> bool:
+    """Return whether a request is for `prioritize`, and an error would crash Volcano's scheduler.
+
+    Without scores, `backfill` has no best node, and dereferences it (Volcano 1.15.1).
+    """
+    return isinstance(request, TaskRequest) and bool(request.nodes) and request.task.best_effort
+
+
 class VictimsRequest(msgspec.Struct, frozen=True):
     """The body of preemptable and reclaimable. Victims must be echoed whole."""
 
@@ -100,6 +112,7 @@ class IgnoredRequest(msgspec.Struct, frozen=True):
     """Any JSON object."""
 
 
+NO_SCORES: Final[dict[str, object]] = {"nodeScore": {}, "errorMessage": ""}
 NEUTRAL_RESPONSES: Final[dict[str, dict[str, object]]] = {
     "onSessionOpen": {},
     "onSessionClose": {},

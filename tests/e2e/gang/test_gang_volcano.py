@@ -299,6 +299,19 @@ def test_behind_volcano_ranks_with_claims_return_but_are_not_evicted(cluster, pl
 
 
 @pytest.mark.parametrize("shared_cluster", ["volcano"], indirect=True)
+def test_ranks_with_only_claims_start_one_by_one_and_doctor_says_so(cluster):
+    cluster.use_nodes(GPU_NODES[0])
+    with GuidePeak(cluster, GPU_NODES, Supply.ONLY_CLAIMS, "volcano") as peak:
+        peak.train()
+        eventually(peak.ranks, lambda ranks: len(ranks) == 1)
+        assert "no requests one by one" in cluster.report("doctor")
+
+        cluster.use_nodes(*GPU_NODES)
+
+        assert len(peak.wait_for_ranks()) == 2
+
+
+@pytest.mark.parametrize("shared_cluster", ["volcano"], indirect=True)
 def test_volcano_starts_no_backed_pod_and_doctor_says_so(cluster):
     cluster.use_nodes(*GPU_NODES)
     with GuidePeak(cluster, GPU_NODES, Supply.BACKED, "volcano") as peak:

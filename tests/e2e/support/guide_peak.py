@@ -26,6 +26,7 @@ _GUIDE = ROOT / "docs/guides/first-gang.md"
 class Supply(StrEnum):
     PLUGIN = "plugin"
     CLAIMS = "claims"
+    ONLY_CLAIMS = "claims-without-requests"
     CHANNEL = "plugin-and-channel"
     BACKED = "backed"
 
@@ -105,10 +106,12 @@ class GuidePeak:
     def _adapted(self, workload):
         spec = workload["spec"]["template"]["spec"]
         spec["schedulerName"] = self._scheduler
-        if self._supply in {Supply.CLAIMS, Supply.CHANNEL}:
+        if self._supply in {Supply.CLAIMS, Supply.ONLY_CLAIMS, Supply.CHANNEL}:
             spec["resourceClaims"] = [{"name": "own", "resourceClaimTemplateName": "own"}]
             resources = spec["containers"][0]["resources"]
             if self._supply is Supply.CLAIMS:
+                resources["limits"] = {"cpu": "1"}
+            elif self._supply is Supply.ONLY_CLAIMS:
                 del resources["limits"]
             resources["claims"] = [{"name": "own"}]
         return workload

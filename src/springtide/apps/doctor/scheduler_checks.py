@@ -6,6 +6,7 @@ from typing import Final
 
 from springtide.apps.doctor.report import Finding
 from springtide.base.formatting import join_truncated
+from springtide.engine.gang_scheduler.backfill import is_backfilled_with_claims
 from springtide.engine.placement.demand import Demands
 from springtide.engine.scheduler.dra.extended_resources import extended_names
 from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER
@@ -39,6 +40,11 @@ def check_volcano_claims(
             "Volcano evicts nothing to free the devices of a resource claim, whatever the "
             f"priority. That limits {join_truncated(claiming)}. `springtide gang run` can evict "
             "for claims."
+        )
+    if alone := sorted({workload_name(pod) for pod in pods if is_backfilled_with_claims(pod)}):
+        notes.append(
+            "Volcano starts pods with claims and no requests one by one, on any node with room. "
+            f"To start {join_truncated(alone)} as a gang on its previous nodes, request some CPU."
         )
     backing = Demands(decoded.device_objects).without_plugin(decoded.nodes)
     pending = {workload_name(pod): pod.spec for pod in pods if not pod.node_name}

@@ -95,10 +95,12 @@ def volcano_service(context: GangContext) -> Service:
             last_request_s = context.clock.monotonic_s()
             if method is None:
                 response = volcano.NEUTRAL_RESPONSES[verb]
-            elif runner.controller is None or context.informers.is_stale:
-                return text_response("The view of the cluster is not current; retry.", 503)
-            else:
+            elif runner.controller is not None and not context.informers.is_stale:
                 response = await method(runner.controller, body)
+            elif volcano.needs_scores(body):
+                response = volcano.NO_SCORES
+            else:
+                return text_response("The view of the cluster is not current; retry.", 503)
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             return text_response(f"The body is not a {verb} request of Volcano: {error}", 400)
         return HttpResponse(body=msgspec.json.encode(response))

@@ -23,6 +23,7 @@ from springtide.apps.gang_scheduler.planner import PlannedBind
 from springtide.apps.gang_scheduler.pod_group_wait import PROBE_S
 from springtide.edge.cluster import ClusterError, MetadataPatch
 from springtide.engine.devices.rejections import NEEDS_HAMI
+from springtide.engine.gang_scheduler.backfill import is_backfilled_with_claims
 from springtide.engine.gang_scheduler.fair_share import SHORTAGES
 from springtide.engine.placement.demand import NPU_RESOURCE, accelerator_request
 from springtide.model.accelerators import accelerator_family
@@ -32,6 +33,7 @@ from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
 from springtide.wire.ascend.keys import IN_PLACE_ANNOTATION, ORDER_ANNOTATION, REAL_CHIPS_ANNOTATION
 from springtide.wire.volcano import (
+    NO_SCORES,
     PERMIT,
     READY_STATUSES,
     VERSION_MIN,
@@ -40,6 +42,7 @@ from springtide.wire.volcano import (
     TaskStatus,
     VictimsRequest,
     VolcanoTask,
+    needs_scores,
 )
 
 PLANNED_SCORE: Final = 1e10
@@ -158,7 +161,7 @@ class VolcanoController(GangController):
     async def prioritize(self, request: TaskRequest) -> Response:
         """Give the planned node a dominant score. An error makes Volcano skip these nodes."""
         if not request.nodes:
-            return {"nodeScore": {}, "errorMessage": ""}
+            return NO_SCORES
         uid, scores, error = request.task.uid, {}, ""
         job, task = await self._find_planned(request.task) or (None, None)
         if job is None or task is None:
@@ -173,7 +176,7 @@ class VolcanoController(GangController):
             # Volcano looks for victims only on scored nodes, so a shortage is not an error here.
             waiting = self.decisions.result.waiting.get(job.key)
             error = waiting.message if waiting and waiting.reason not in _MAY_EVICT else ""
-        return {"nodeScore": scores, "errorMessage": error}
+        return {"nodeScore": scores, "errorMessage": "" if needs_scores(request) else error}
 
     async def allocate(self, request: TaskRequest) -> Response:
         """Accept a placement on the planned node, or make Volcano undo it."""
@@ -230,7 +233,8 @@ class VolcanoController(GangController):
         index = request.job.task_status_index or {}
         ready = sum(len(index.get(status) or ()) for status in READY_STATUSES)
         allocated = index.get(TaskStatus.ALLOCATED) or ()
-        jobs = (self._tasks[uid][0] for uid in allocated if uid in self._tasks)
+        entries = (self._tasks[uid] for uid in allocated if uid in self._tasks)
+        jobs = (job for job, task in entries if not is_backfilled_with_claims(task.pod))
         return {"status": all(ready >= job.minimum or _is_left_to_volcano(job) for job in jobs)}
 
     async def _find_planned(self, placed: VolcanoTask) -> tuple[Job, Task] | None:

@@ -4,14 +4,12 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from springtide.base.resource_names import PODS
 from springtide.base.selectors import NodeSelectorRequirement
 from springtide.engine.gang_scheduler.node_groups import NODE_GROUP_LABEL
 from springtide.engine.gang_scheduler.queue_tree import QueueTree
-from springtide.engine.scheduler.framework.requests import pod_requests
+from springtide.engine.scheduler.framework.requests import requests_nothing
 from springtide.model.admission import Admission, AdmissionState, PodSetUpdate
 from springtide.model.gang_job import Job
-from springtide.model.pod import Pod
 from springtide.model.queue import Queue
 from springtide.wire.volcano_rules import VolcanoRules, not_evaluated
 
@@ -48,7 +46,7 @@ class ConfiguredRules:
                 admission, updates=(PodSetUpdate(pods=admission.pods, node_requirements=own),)
             )
         tasks = () if self._rules.backfills else job.pending
-        skipped = {task.pod.uid for task in tasks if _requests_nothing(task.pod)}
+        skipped = {task.pod.uid for task in tasks if requests_nothing(task.pod.spec)}
         if pods := tuple(uid for uid in admission.pods if uid not in skipped):
             yield replace(admission, pods=pods)
         if pods := tuple(uid for uid in admission.pods if uid in skipped):
@@ -70,7 +68,3 @@ class ConfiguredRules:
         has_limits = any("nodegroup" in field for field in queue.ignored_fields)
         is_open = self._has_node_groups and (is_inherited or has_limits)
         return not_evaluated('plugin "nodegroup"') if is_open else ""
-
-
-def _requests_nothing(pod: Pod) -> bool:
-    return not any(amount for name, amount in pod_requests(pod.spec).items() if name != PODS)

@@ -254,6 +254,22 @@ async def test_the_sidecar_does_nothing_while_volcano_is_silent():
         assert live.store.version == version
 
 
+@pytest.mark.parametrize("is_current", [True, False])
+@pytest.mark.parametrize("is_best_effort", [True, False])
+@pytest.mark.virtual_time
+async def test_backfill_never_gets_an_error_instead_of_scores(is_current, is_best_effort):
+    live = LiveGangs(GangCluster("a", "b"))
+    live.submit("job")
+
+    async with live.running(behind_volcano=True):
+        if not is_current:
+            await sleep(65)
+        placed = task(live, "job-0") | {"BestEffort": is_best_effort}
+        response = await live.post("prioritize", {"task": placed, "nodes": [{"Name": "b"}]})
+
+    assert (response == {"nodeScore": {}, "errorMessage": ""}) == is_best_effort
+
+
 def test_the_example_role_allows_every_watch():
     path = RECORDED.parents[2] / "examples" / "shared-cluster" / "volcano-rbac.yaml"
     rules = yaml.load_documents(path.read_bytes(), path.name)[0].value["rules"]

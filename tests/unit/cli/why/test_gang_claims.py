@@ -164,3 +164,15 @@ def test_doctor_states_the_limits_behind_volcano(form, arguments, notes, finding
     found = list(check_volcano_claims(decoded(objects_of(cluster)), deployments, noted))
 
     assert (len(noted), len(found)) == (notes, findings)
+
+
+@pytest.mark.parametrize(("requests", "is_named"), [({}, True), ({"cpu": "1"}, False)])
+def test_doctor_names_pods_with_claims_that_volcano_starts_one_by_one(requests, is_named):
+    cluster, noted = DraGangCluster(Form.CLAIMS, "a"), []
+    cluster.add_replica("chat", 0)
+    objects = objects_of(cluster)
+    (replica,) = (item for item in objects if item["kind"] == "Pod")
+    replica["spec"]["containers"][0]["resources"] |= {"requests": requests, "limits": requests}
+
+    assert not list(check_volcano_claims(decoded(objects), [], noted))
+    assert any("one by one" in note for note in noted) == is_named

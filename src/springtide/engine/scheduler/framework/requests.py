@@ -31,6 +31,11 @@ def pod_requests(spec: PodSpec) -> Amounts:
     return _counted(exact_requests(spec))
 
 
+def requests_nothing(spec: PodSpec) -> bool:
+    """Return whether a pod has no amount of any resource. It may still have claims."""
+    return not any(pod_requests(spec).values())
+
+
 def exact_requests(spec: PodSpec) -> Nanos:
     """Return all that an incoming pod requests, before rounding."""
     requested = aggregate_containers(spec, lambda container: container.requests)

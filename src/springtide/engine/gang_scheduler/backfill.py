@@ -1,0 +1,9 @@
+"""The pods that Volcano's action `backfill` places, without a way to take a placement back."""
+
+from springtide.engine.scheduler.framework.requests import requests_nothing
+from springtide.model.pod import Pod
+
+
+def is_backfilled_with_claims(pod: Pod) -> bool:
+    """Such a pod must not be held back for its gang: its claims would stay reserved for good."""
+    return bool(pod.spec.device_claims) and requests_nothing(pod.spec)
