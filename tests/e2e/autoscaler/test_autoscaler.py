@@ -326,17 +326,23 @@ def test_a_standby_continues_after_the_leader_shuts_down(sandbox):
 
 
 @pytest.fixture(scope="module")
-def requests(plane):
-    """Return the collection of ProvisioningRequests. Their template `shape` takes half a card."""
+def request_kind(plane):
     install_request_crd(plane)
     template = capacity.pod_template({"nvidia.com/gpu": 1, "nvidia.com/gpumem": 10_000})
     plane.create("/api/v1/namespaces/default/podtemplates", template)
-    return "/apis/autoscaling.x-k8s.io/v1/namespaces/default/provisioningrequests"
 
 
-@pytest.mark.soak
+@pytest.fixture
+def requests(plane, request_kind):
+    """Yield the collection of ProvisioningRequests. Their template `shape` takes half a card."""
+    path = "/apis/autoscaling.x-k8s.io/v1/namespaces/default/provisioningrequests"
+    yield path
+    plane.request("DELETE", path)
+
+
+# The stand-in for Cluster Autoscaler would not do here: it disregards a companion's protection.
 @pytest.mark.parametrize(
-    "provider", ["clusterapi", case("karpenter"), "placeholder"], indirect=True
+    "provider", list(map(soak, ("clusterapi", "karpenter", "cluster_autoscaler"))), indirect=True
 )
 def test_a_provisioning_request_keeps_its_nodes_until_it_is_deleted(
     sandbox, plane, provider, requests
