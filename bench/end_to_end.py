@@ -8,7 +8,7 @@ may use more nodes than HAMi.
 Kubelets and device plugins are fakes. A plugin waits for each API request that HAMi's plugin makes,
 at HAMi's rate, so a node admits one pod every 1.6 s. The time runs from the first create request
 until the last pod is admitted. A run that is not done after 120 s is stopped, and counts as if it
-had finished then.
+had finished then. With ten pods for each node, the plugins need about 15 s, which no scheduler beats.
 
 All programs share the machine's cores. So the benchmark also reports each process's CPU time for a
 pod, and a burst of 500 pods without devices, which bypass the extender.
