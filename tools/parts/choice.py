@@ -8,7 +8,7 @@ from typing import Final
 from tools.parts.coverage import covers
 from tools.parts.parts import ROOT, Part, PartsError
 
-NIGHT_MINUTES: Final = 90
+NIGHT_MINUTES: Final = 100
 
 
 def named(parts: Sequence[Part], names: Collection[str]) -> list[Part]:
