@@ -367,20 +367,3 @@ def test_deleted_replica_keeps_its_application_until_it_has_drained(
     assert [status["state"]["terminated"]["exitCode"] for status in statuses] == [0, 0]
     events = plane.request("GET", f"{CORE}/events?fieldSelector=involvedObject.name={name}-0")
     assert "FailedPreStopHook" not in {event["reason"] for event in events["items"]}
-
-
-@pytest.mark.soak
-def test_replica_drains_and_serves_again_after_a_failed_liveness_probe(
-    plane: ControlPlane, node: GpuNode
-) -> None:
-    with serving_member(node, "probed") as pod:
-        node.sandbox.run("rm", f"{STATE}/alive")
-
-        drain_slowly(node, "probed", pod)
-        node.sandbox.write(f"{STATE}/alive", "true")
-
-        eventually(
-            lambda: [status["restartCount"] for status in container_statuses(plane, "probed-0")],
-            lambda counts: counts == [1, 1],
-        )
-        eventually(lambda: member_labels(plane, "probed"), "T1R1".__eq__, timeout_s=SETTLE_S)

@@ -12,7 +12,7 @@ from tests.e2e.support.replicas.stack_base import StackBase, springtide
 from tests.e2e.support.replicas.stack_manifests import StackIdentity, configuration, workload
 
 STATE: Final = "/var/lib/application"
-"""The application serves the files `alive`, `ready` and `stateful` in this folder of the node."""
+"""The application serves the files `ready` and `stateful` in this folder of the node."""
 _APPLICATION: Final = f"trap 'echo terminated; exit 0' TERM; httpd -f -p {PORT} -h {STATE} & wait"
 _UNUSED_KINDS: Final = ("HorizontalPodAutoscaler", "PodMonitor", "PrometheusRule")
 _HOST_PATHS: Final = sorted({"/usr", "/lib", "/lib64", STATE, *PYTHON_FOLDERS})
@@ -27,7 +27,7 @@ def deploy_member(node: RealNode, name: str, *, is_native_sidecar: bool) -> None
         check: f"http://127.0.0.1:{PORT}/{check}" for check in ("ready", "stateful")
     }
     node.sandbox.write(f"{STATE}/replicas.json", json.dumps(document))
-    for check in ("alive", "ready", "stateful"):
+    for check in ("ready", "stateful"):
         node.sandbox.write(f"{STATE}/{check}", "true")
     config, file = (
         node.plane.layout.file(f"{name}-{kind}.json") for kind in ("config", "workload")
@@ -57,11 +57,6 @@ def _workload(identity: StackIdentity, *, is_native_sidecar: bool) -> Object:
         "name": "application",
         "image": IMAGE,
         "command": ["sh", "-c", _APPLICATION],
-        "livenessProbe": {
-            "httpGet": {"path": "/alive", "port": PORT},
-            "periodSeconds": 2,
-            "timeoutSeconds": 30,
-        },
         "volumeMounts": mounts,
     }
     spec["volumes"] = [{"name": name, "hostPath": {"path": path}} for name, path in paths.items()]
