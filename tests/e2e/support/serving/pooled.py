@@ -107,10 +107,11 @@ class PooledClients:
         """End all pauses, and wait until each client has another reply.
 
         A connection whose pod has vanished gets no error, and would otherwise pass as sound.
+        A failure names the pods with open connections, which tells that from a client's own hang.
         """
         self._woken_s = time.monotonic()
         eventually(
-            lambda: (min(self._last_reply_s), self.errors[-1:]),
+            lambda: (min(self._last_reply_s), self.errors[-1:], +self.service.open),
             lambda now: now[0] >= self._woken_s,
             timeout_s=STALL_S + 10,
         )
