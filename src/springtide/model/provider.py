@@ -62,6 +62,7 @@ class Instance(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """Set, with the state `CREATING`, if the provider has given up on this instance."""
     is_drifted: bool = False
     """Karpenter wants to replace it, because it no longer matches its NodePool or node class."""
+    zone: str = ""
 
 
 class GroupOptions(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -92,10 +93,16 @@ class ProviderGroup(msgspec.Struct, frozen=True, kw_only=True):
     """The values that the cloud may pick for labels of the template, such as the zone."""
     problems: tuple[GroupProblem, ...] = ()
     is_frozen: bool = False
-    """The group could not be read, so it must not be changed. The provider knows only its name."""
+    """The group must not be changed, because it cannot be read or may be another cluster's."""
     late: int = 0
     """Instances beyond the target that started after their launch was cancelled. Unless the target
     is raised for them, the cloud will terminate others."""
+    cluster_names: frozenset[str] = frozenset()
+    """The clusters to which the provider assigns the group."""
+    cluster_members: frozenset[str] = frozenset()
+    """The instances, of any group, that the provider has seen join that cluster."""
+    balanced_zones: tuple[str, ...] = ()
+    """The zones between which the cloud evens out the instances, by terminating some."""
 
     @property
     def name(self) -> str:

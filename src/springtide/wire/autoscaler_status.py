@@ -11,13 +11,14 @@ from contextlib import suppress
 from datetime import UTC, datetime
 from enum import StrEnum
 from math import inf
-from typing import Any, Final
+from typing import Any, Final, Literal
 
 import msgspec
 import yaml as pyyaml
 
 from springtide.base.formatting import join_truncated
 from springtide.model.gang_scale_up import GangScaleUp
+from springtide.model.own_instances import OwnInstances
 from springtide.model.pool_failure import PoolFailure
 from springtide.model.template_mismatch import ScaleUpChecks, Seconds
 from springtide.wire import yaml
@@ -29,6 +30,8 @@ PAUSED_KEY: Final = "pausedStatus"
 """Holds the document while another autoscaler writes `KEY` of the same ConfigMap."""
 GANGS_KEY: Final = "gangScaleUps"
 """A document of its own, because it is written before a scale-up and the status after it."""
+OWN_KEY: Final = "ownInstances"
+"""Also written before a scale-up."""
 PROVIDER_KEY: Final = "provider"
 GANGS_VERSION: Final = 1
 POOLS_VERSION: Final = 1
@@ -175,6 +178,33 @@ def decode_gang_scale_ups(text: str, source: str) -> list[GangScaleUp]:
         problem = f"is invalid ({error})"
     reason = f"it {problem}, so the nodes of a failed gang wait for the usual scale-down."
     raise InvalidDocumentError(source, line=0, field=f"data.{GANGS_KEY}", reason=reason)
+
+
+class StoredOwnInstances(_Section, frozen=True, kw_only=True):
+    """The value of `OWN_KEY`. `time` is when `groups` last changed, in Unix seconds."""
+
+    version: Literal[1]
+    time: Seconds
+    groups: dict[str, OwnInstances]
+
+
+def encode_own_instances(groups: Mapping[str, OwnInstances], now_s: float) -> str:
+    """Return the value of `OWN_KEY`, which is empty without groups."""
+    stored = StoredOwnInstances(version=1, time=now_s, groups=dict(groups))
+    return msgspec.json.encode(stored, order="deterministic").decode() if groups else ""
+
+
+def decode_own_instances(text: str, source: str) -> StoredOwnInstances:
+    """Read the value of `OWN_KEY`. Raises `DocumentError`."""
+    try:
+        return msgspec.json.decode(text, type=StoredOwnInstances)
+    except msgspec.DecodeError as error:
+        reason = (
+            f"it is invalid ({error}), so the instances of groups without a node are left alone."
+        )
+        raise InvalidDocumentError(
+            source, line=0, field=f"data.{OWN_KEY}", reason=reason
+        ) from error
 
 
 def encode_checks(checks: ScaleUpChecks) -> dict[str, Any]:

@@ -1,6 +1,7 @@
 """Seeded runs with faults: no limit or budget is broken, no pod stranded, no node left over.
 
-Pods return under their names, as in a StatefulSet.
+Pods return under their names, as in a StatefulSet. Two groups are another cluster's, whose own
+autoscaler resizes them: none of the machines that it has launched may be deleted.
 The fake cloud asserts the group limits, and the harness that no node is deleted under a pod.
 """
 
@@ -43,8 +44,8 @@ POOL_FAULTS = [
 class FaultInjector:
     """Fails provider and API calls, or kills the autoscaler, before or after they take effect."""
 
-    def __init__(self, cluster, rng):
-        self.cluster, self.rng, self.rate = cluster, rng, 0.04
+    def __init__(self, cluster, other, rng):
+        self.cluster, self.other, self.rng, self.rate = cluster, other, rng, 0.04
         cluster.cloud.around_call = lambda: self.inject(ProviderError)
         for name in ("taint", "untaint", "evict", "patch_data"):
             setattr(cluster.cluster, name, self.wrap(getattr(cluster.cluster, name)))
@@ -59,13 +60,48 @@ class FaultInjector:
         return call
 
     async def inject(self, error):
-        assert sum(self.cluster.targets.values()) <= NODES_MAX
+        theirs = sum(map(len, self.other.machines.values()))
+        assert sum(self.cluster.targets.values()) - theirs <= NODES_MAX
         if self.rng.random() < self.rate / 3:
             self.cluster.process.cancel()
             self.cluster.start(**SETTINGS)
             await asyncio.Event().wait()
         if self.rng.random() < self.rate:
             raise error("injected")
+
+
+class OtherCluster:
+    """The owner of the foreign pools. `machines` are those that it has launched and still wants."""
+
+    def __init__(self, cluster, rng):
+        self.cluster, self.rng, self.machines = cluster, rng, {"x": set(), "y": set()}
+        self.add("x", 3)
+
+    def add(self, name, count):
+        pool = self.cluster.cloud.pools[name]
+        self.cluster.cloud.tick()
+        before = set(pool.machines)
+        pool.target += count
+        self.cluster.cloud.tick()
+        self.machines[name] |= pool.machines.keys() - before
+
+    def step(self):
+        self.check()
+        name = self.rng.choice("xy")
+        pool, own = self.cluster.cloud.pools[name], self.machines[name]
+        if own and self.rng.random() < 0.5:
+            for key in sorted(own)[: self.rng.choice([1, 9])]:
+                own.remove(key)
+                del pool.machines[key]
+                pool.target -= 1
+        elif pool.target < pool.max_size and self.rng.random() < 0.5:
+            self.add(name, 1)
+
+    def check(self):
+        for name, own in self.machines.items():
+            assert own <= self.cluster.cloud.pools[name].machines.keys(), (
+                "a foreign machine is gone"
+            )
 
 
 @pytest.mark.parametrize(
@@ -76,10 +112,12 @@ class FaultInjector:
 async def test_faults_break_no_limit_and_strand_no_pod(seed):
     rng = random.Random(seed)
     pools = {"a": Pool(max_size=5, **HEALTHY), "b": Pool(min_size=1, target=1, **HEALTHY)}
-    cluster = AutoscaledCluster(**pools)
+    foreign = {name: Pool(max_size=5, is_foreign=True, **HEALTHY) for name in "xy"}
+    cluster = AutoscaledCluster(**pools, **foreign)
+    other = OtherCluster(cluster, random.Random(-seed))
     cluster.reuses_names = True
     await cluster.run(35)
-    injector = FaultInjector(cluster, rng)
+    injector = FaultInjector(cluster, other, rng)
     cluster.forbid_disruption("guarded")
     cluster.start(**SETTINGS)
 
@@ -92,6 +130,7 @@ async def test_faults_break_no_limit_and_strand_no_pod(seed):
         )
         vars(pools[rng.choice("ab")]).update(HEALTHY | rng.choice([{}, rng.choice(POOL_FAULTS)]))
         await cluster.cluster.connect(is_up=rng.random() > 0.1)
+        other.step()
         await cluster.run(rng.choice([10, 60, 150]))
 
     injector.rate = 0
@@ -107,4 +146,6 @@ async def test_faults_break_no_limit_and_strand_no_pod(seed):
     for app in ("web", "batch", "guarded", "gang"):
         cluster.deploy(app, 0)
     await cluster.run(200)
-    assert (cluster.targets, cluster.tainted) == ({"a": 0, "b": 1}, set())
+    other.check()
+    theirs = {name: len(own) for name, own in other.machines.items()}
+    assert (cluster.targets, cluster.tainted) == ({"a": 0, "b": 1, **theirs}, set())

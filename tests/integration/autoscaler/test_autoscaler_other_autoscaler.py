@@ -65,6 +65,7 @@ async def test_nothing_changes_until_the_other_lease_has_been_idle_for_its_durat
         "status",
         "groups",
         "templates",
+        "ownInstances",
     }
 
 

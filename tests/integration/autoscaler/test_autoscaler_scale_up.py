@@ -278,12 +278,13 @@ async def test_an_increase_that_the_listing_does_not_show_is_not_repeated():
 
 @pytest.mark.virtual_time
 async def test_a_deleted_instance_that_is_still_listed_is_not_deleted_again():
-    cluster, calls = AutoscaledCluster(a=Pool(target=1, available=0)), []
+    cluster, calls = AutoscaledCluster(a=Pool(available=0)), []
 
     async def lag(_group, ids):
         calls.append(ids)
 
     cluster.cloud.delete_instances = cluster.cloud.decrease_target = lag
+    cluster.deploy("web", 1)
     cluster.start()
 
     await cluster.run(200)

@@ -15,10 +15,11 @@ pytestmark = pytest.mark.virtual_time
 
 
 @pytest.mark.parametrize(
-    ("cloud", "call"), [("aks", "create"), ("karpenter", "create"), ("own", "increase a by 2")]
+    ("cloud", "call"), [("aks", "create"), ("karpenter", "create"), ("own", "increase a by 1")]
 )
 async def test_write_without_its_guard_is_refused_and_reported_as_a_bug(monkeypatch, cloud, call):
-    cluster = AutoscaledCluster(a=Pool()) if cloud == "own" else warm(cluster_on(cloud))
+    running = Pool(target=1, boot_s=0, driver_s=0)
+    cluster = AutoscaledCluster(a=running) if cloud == "own" else warm(cluster_on(cloud))
     cluster.deploy("large", 1, 900_000)
     await serve(cluster, 4, seconds=10)
     version = cluster.store.version

@@ -61,6 +61,7 @@ class Group:
 
     It replaces the `outdated` instances in turn: it launches one ahead, and terminates the old one
     when the new one has been in service for `warmup_s`. It waits for a protected one.
+    Unless that is `suspended`, it also replaces an instance of a zone that has two more than another.
     """
 
     name: str
@@ -91,6 +92,9 @@ class Group:
     @property
     def alive(self):
         return [instance for instance in self.instances if instance.is_alive]
+
+    def count_in(self, zone):
+        return sum(instance.zone == zone for instance in self.alive)
 
 
 @dataclass
@@ -128,7 +132,9 @@ class AwsAccount:
 
     def new_instance(self, group):
         number = next(self._numbers)
-        return Ec2Instance(f"i-{number:017x}", group.zones[number % len(group.zones)])
+        turn = number % len(group.zones)
+        zones = group.zones[turn:] + group.zones[:turn]
+        return Ec2Instance(f"i-{number:017x}", min(zones, key=group.count_in))
 
     def fail(self, action, code="AccessDenied", **scope):
         self.faults.append(Fault(action, code, **scope))
@@ -167,6 +173,7 @@ class AwsAccount:
         return None
 
     def _scale(self, group):
+        self._rebalance(group)
         self._replace(group)
         wanted = group.desired + group.surge + bool(group.outdated)
         unprotected = [instance for instance in group.alive if not instance.is_protected]
@@ -184,6 +191,12 @@ class AwsAccount:
         if len(group.alive) < wanted:
             self._record(group, "Launching a new EC2 instance.", *group.failure)
             group.next_launch_s = self.now_s + group.retry_s
+
+    def _rebalance(self, group):
+        fullest = max(group.zones, key=group.count_in)
+        is_uneven = group.count_in(fullest) > min(map(group.count_in, group.zones)) + 1
+        if is_uneven and not group.outdated and "AZRebalance" not in group.suspended:
+            group.outdated = [next(item for item in group.alive if item.zone == fullest)]
 
     def _replace(self, group):
         group.outdated = [instance for instance in group.outdated if instance.is_alive]

@@ -30,6 +30,7 @@ class Pool:
     """Launches beyond `available` fail: by "error", as a failed "instance", or "silent".
 
     Each instance of one launch boots `boot_step_s` longer than the one before.
+    Those of a pool that `is_foreign` join another cluster.
     """
 
     max_size: int = 10
@@ -44,6 +45,7 @@ class Pool:
     joining_node: Callable[[str], dict] = plain_node
     registered_node: Callable[[str, int], dict] = hami_node
     read_error: ErrorClass | None = None
+    is_foreign: bool = False
     machines: dict = field(default_factory=dict)
 
 
@@ -107,7 +109,7 @@ class FakeCloud:
         if delta > 0:
             self.on_growth(group.name)
         for key in deleted:
-            if pool.machines.pop(key).state is InstanceState.RUNNING:
+            if pool.machines.pop(key).state is InstanceState.RUNNING and not pool.is_foreign:
                 self._store.delete(NODES, "", key, {})
         assert max(pool.min_size, len(pool.machines)) <= pool.target <= pool.max_size
         self.tick()
@@ -125,6 +127,9 @@ class FakeCloud:
                 if index < pool.available or pool.stock_out == "instance":
                     pool.machines[f"{name}-{next(self._numbers)}"] = machine
             for key, machine in pool.machines.items():
+                if machine.joins_s <= now_s and pool.is_foreign:
+                    machine.joins_s, machine.registers_s = inf, inf
+                    machine.state = InstanceState.RUNNING
                 if machine.joins_s <= now_s:
                     node = pool.joining_node(key) | {"spec": {"providerID": key}}
                     node["metadata"]["creationTimestamp"] = timestamp(now_s)

@@ -27,11 +27,11 @@ _session = cache(create_session)
 class AwsCloud(AwsProvider):
     """An instance becomes a `new_node` after `boot_s`. The node of a stopped one stays.
 
-    `sizes` are the ranges of `--nodes`.
+    `sizes` are the ranges of `--nodes`. The instances of the `foreign` groups join another cluster.
     """
 
     def __init__(self, cluster, new_node):
-        self.sizes = {}
+        self.sizes, self.foreign = {}, set()
         super().__init__(_session(), GroupSelection(self.sizes, [{"test": ""}]), lambda _: None)
         self.boot_s = BOOT_S
         self._cluster, self._new_node = cluster, new_node
@@ -42,6 +42,8 @@ class AwsCloud(AwsProvider):
         account.tick()
         names = set()
         for group in account.groups.values():
+            if group.name in self.foreign:
+                continue
             for instance in (*group.instances, *group.warm):
                 names.add(name := f"{group.name}-{instance.id.removeprefix('i-')}")
                 if instance in group.warm:

@@ -42,6 +42,7 @@ from springtide.edge.providers.port import (
     StatefulProvider,
     classify,
 )
+from springtide.engine.autoscaler.ownership import Ownership
 from springtide.engine.autoscaler.registry import DEVICE_TIMEOUT, ClusterRegistry
 from springtide.engine.scaleup.events import NOT_TRIGGERED, TRIGGERED
 from springtide.engine.scaleup.plan_types import SizedGroup
@@ -71,6 +72,7 @@ _UNSEEN: Final = (
 )
 _BACKOFF: Final = Rejection(rule=LIMIT, reasons=("in backoff after failed scale-up",))
 _FROZEN: Final = Rejection(rule=LIMIT, reasons=("cannot be read from the provider",))
+_DOUBTED: Final = Rejection(rule=LIMIT, reasons=("not known to belong to this cluster",))
 _UNHEALTHY: Final = Rejection(rule=LIMIT, reasons=("not ready for scale-up",))
 
 
@@ -92,6 +94,7 @@ class AutoscalerController:
         self._active_s = 0.0
         self._registry = ClusterRegistry(settings.registry)
         self._nodes = NodeTracker(self._cache, settings)
+        self._ownership = Ownership(settings.registry.provision_s)
         self._events = AutoscalerEvents(context, status_name)
         self._simulator = Simulator(context, is_companion=self._companion is not None)
         self._status = StatusPublisher(
@@ -101,6 +104,7 @@ class AutoscalerController:
             status_name,
             self._nodes.kept,
             templates=self._nodes.stored,
+            ownership=self._ownership,
         )
         self._actuator = ScaleDownActuator(
             context, self._events, self._wake.set, is_companion=self._companion is not None
@@ -131,6 +135,8 @@ class AutoscalerController:
             registry=self._registry,
             nodes=self._nodes,
             actuator=self._actuator,
+            ownership=self._ownership,
+            status=self._status,
             wake=self._wake.set,
         )
         self._waits = DevicePodWaits()
@@ -397,19 +403,26 @@ class AutoscalerController:
     def _sized_group(self, name: str) -> SizedGroup:
         registry, now_s = self._registry, self._now_s()
         state = registry.groups[name]
-        closed = self._nodes.blocker(name, now_s) if registry.is_healthy(name) else _UNHEALTHY
-        closed = _FROZEN if state.provider_group.is_frozen else closed
-        if paused := self._pools.blocker(name, now_s):
-            closed = closed or paused
-        elif registry.backoff(name, now_s):
-            closed = _BACKOFF
         return replace(
             _with_template_cause(self._nodes.groups[name], state.provider_group),
             size=state.target,
             absent=max(0, state.target - state.provisioned),
             upcoming=registry.arriving(name, now_s),
-            blocked_by=closed,
+            blocked_by=self._blocker(name, now_s),
         )
+
+    def _blocker(self, name: str, now_s: float) -> Rejection | None:
+        """Return why a group gets no node. A pool's pause says more than the backoff behind it."""
+        registry, paused = self._registry, self._pools.blocker(name, now_s)
+        if self._ownership.is_doubted(name):
+            return _DOUBTED
+        if not paused and registry.backoff(name, now_s):
+            return _BACKOFF
+        if registry.groups[name].provider_group.is_frozen:
+            return _FROZEN
+        if not registry.is_healthy(name):
+            return _UNHEALTHY
+        return self._nodes.blocker(name, now_s) or paused
 
     async def _simulate(self, inputs: SimulationInput) -> None:
         now_s = self._now_s()

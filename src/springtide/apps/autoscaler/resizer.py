@@ -6,27 +6,33 @@ got. The next listing shows it.
 
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from itertools import islice
 from typing import Final, TypeVar
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
 from springtide.apps.autoscaler.group_errors import RETRY_S_MAX, GroupErrors, Write
 from springtide.apps.autoscaler.nodes import NodeTracker
 from springtide.apps.autoscaler.scale_down import OUTAGE_S_MAX, ScaleDownActuator
 from springtide.apps.autoscaler.simulation_types import GroupIncrease
+from springtide.apps.autoscaler.status import StatusPublisher
 from springtide.base.formatting import pluralize
 from springtide.edge.cluster import ClusterError
 from springtide.edge.providers import placeholder
 from springtide.edge.providers.port import (
+    CompanionProvider,
     NodeGroupProvider,
     ProviderError,
     RequestAwareProvider,
     classify,
 )
 from springtide.engine.autoscaler.late_instances import Correction
+from springtide.engine.autoscaler.ownership import Ownership
 from springtide.engine.autoscaler.recent_writes import RecentWrites
 from springtide.engine.autoscaler.registry import TIMEOUT, ClusterRegistry, GroupState
+from springtide.engine.scaledown.zone_balance import ZoneBalance
 from springtide.engine.scaleup.decision import GroupScaleUp
 from springtide.engine.scaleup.events import TRIGGERED, triggered_message
 from springtide.engine.scheduler.framework.requests import pod_requests
@@ -35,6 +41,14 @@ from springtide.model.provider import API_CALL_ERROR, ErrorClass, ProviderGroup,
 T = TypeVar("T")
 
 PROVIDER_TIMEOUT_S: Final = 120.0
+_JOINED_ELSEWHERE: Final = (
+    "Instance {} is kept, because it has joined a cluster and was not seen in this one. "
+    "Delete its Machine if its node is gone."
+)
+_UNBALANCING: Final = (
+    "Instance {} has not registered, but is kept because AWS would rebalance the zones without "
+    "it, and terminate another. Suspend the group's AZRebalance process."
+)
 
 
 class _FailedWrite(msgspec.Struct, frozen=True, kw_only=True):
@@ -57,6 +71,8 @@ class GroupResizer:
         registry: ClusterRegistry,
         nodes: NodeTracker,
         actuator: ScaleDownActuator,
+        ownership: Ownership,
+        status: StatusPublisher,
         wake: Callable[[], None],
     ) -> None:
         self.errors = GroupErrors(context, events)
@@ -66,6 +82,10 @@ class GroupResizer:
         self._registry = registry
         self._nodes = nodes
         self._actuator = actuator
+        self._ownership = ownership
+        self._status = status
+        # A companion lists only objects of this cluster.
+        self._needs_proof = not isinstance(provider, CompanionProvider)
         self._wake = wake
         self._writes = RecentWrites()
         self._unanswered: dict[str, ProviderError] = {}
@@ -74,13 +94,17 @@ class GroupResizer:
 
     async def list_groups(self) -> list[ProviderGroup]:
         """Return the groups as our writes have left them. Raises `ProviderError`."""
+        nodes = self._context.informers.cache.nodes
         with self._context.metrics.duration.labels("cloudProviderRefresh").time():
-            listed = await call_provider(self._provider.groups(self._context.informers.cache.nodes))
+            listed = await call_provider(self._provider.groups(nodes))
         groups, unchanged = self._writes.apply(listed, self._now_s())
         for name in unchanged:
             lost = ProviderError("the provider has not kept the new target")
             self._fail_scale_up(name, self._unanswered.pop(name, lost))
         self._count_failed_writes(groups)
+        if self._needs_proof:
+            ids = {node.provider_id for node in nodes.values() if node.provider_id}
+            groups = self._ownership.apply(groups, ids, self._now_s())
         self.errors.observe(groups)
         return groups
 
@@ -94,15 +118,12 @@ class GroupResizer:
                 self._actuator.cancel(waiting, "its group cannot be read")
             return False
         spare = max(0, group.target - group.group.min_size)
-        nodes = self._context.informers.cache.nodes.values() if state.failed else ()
-        failed = sorted(state.failed.keys() - {node.provider_id for node in nodes})
-        broken = self._nodes.deletable(name, [*failed, *state.overdue])[:spare]
-        if kept := self._nodes.kept[name]:
-            self._events.record("DeleteUnregisteredFailed", kept, is_warning=True)
         configured = self._nodes.groups[name].group
-        drained = self._actuator.drained(configured, group, spare - len(broken))
+        zones = ZoneBalance([replace(group, group=configured)])
+        broken = self._broken_instances(state, zones, spare)
+        drained = self._actuator.drained(configured, group, spare - len(broken), zones)
         ids = [*broken, *(drain.node.provider_id for drain in drained)]
-        unfulfilled = self._registry.unfulfilled(name)
+        unfulfilled = 0 if self._ownership.is_doubted(name) else self._registry.unfulfilled(name)
         is_due = bool(drained) or self.errors.is_due(name, Write.DECREASE)
         if not ((ids or unfulfilled) and is_due and self._context.may_remove):
             return False
@@ -126,6 +147,8 @@ class GroupResizer:
         self.errors.clear(name, Write.DECREASE)
         self._context.log("target_lowered", group=name, count=len(ids) or unfulfilled)
         self._writes.record_decrease(group, ids, self._now_s())
+        if self._needs_proof:
+            self._ownership.record_decrease(group, ids, len(ids) or unfulfilled)
         self._actuator.finish(drained)
         self._count_broken(state, broken)
         if not ids:
@@ -134,11 +157,46 @@ class GroupResizer:
             self._events.record("RevertedScaleUp", message)
         return True
 
+    def _broken_instances(self, state: GroupState, zones: ZoneBalance, spare: int) -> list[str]:
+        """Return at most `spare` instances to delete for not registering, and say why others stay."""
+        name = state.provider_group.name
+        nodes = self._context.informers.cache.nodes.values() if state.failed else ()
+        failed = sorted(state.failed.keys() - {node.provider_id for node in nodes})
+        unused = self._nodes.deletable(name, [*failed, *state.overdue])
+        own = unused
+        if self._needs_proof:
+            own_ids = self._ownership.own_ids(name)
+            own = [key for key in unused if key in own_ids]
+        broken = list(islice(zones.take(own), spare))
+        kept = self._nodes.kept
+        # A doubted group has a problem that says more.
+        if not (kept[name] or self._ownership.is_doubted(name)):
+            if foreign := set(unused).difference(own):
+                kept[name] = _JOINED_ELSEWHERE.format(min(foreign))
+            elif len(broken) < min(spare, len(own)):
+                kept[name] = _UNBALANCING.format(min(set(own).difference(broken)))
+        if kept[name]:
+            self._events.record("DeleteUnregisteredFailed", kept[name], is_warning=True)
+        return broken
+
+    async def _record_launch(self, group: ProviderGroup, count: int) -> None:
+        """Store the proof first, so that no crash turns our instances into somebody else's."""
+        if not self._needs_proof:
+            return
+        self._ownership.record_increase(group, count)
+        if not self._ownership.is_proven(group.name):
+            try:
+                await self._status.save_own_instances()
+            except ClusterError as error:
+                # Pods do not wait for this. The status of this loop has the same record.
+                self._context.report(error)
+
     async def increase(self, increase: GroupIncrease) -> bool:
         """Make a scale-up of the plan, and return whether all of its nodes are expected."""
         name, count = increase.group, increase.count
         state = self._registry.groups[name]
         group = state.provider_group
+        await self._record_launch(group, count)
         try:
             if isinstance(self._provider, RequestAwareProvider):
                 requests = [pod_requests(pod.spec) for pod in increase.pods]
@@ -207,6 +265,7 @@ class GroupResizer:
         name = group.name
         if not (self._context.may_write and self.errors.is_due(name, Write.INCREASE)):
             return
+        await self._record_launch(group, count)
         try:
             await call_provider(self._provider.increase_size(group, count))
         except ProviderError as error:

@@ -40,6 +40,7 @@ from springtide.engine.scaledown import NodeRemoval
 from springtide.engine.scaledown.backoff import BACKOFF_ANNOTATION, DrainBackoff
 from springtide.engine.scaledown.drainability import HANDOVER_TAINT
 from springtide.engine.scaledown.unneeded import UnneededNodes
+from springtide.engine.scaledown.zone_balance import ZoneBalance
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod
@@ -153,18 +154,25 @@ class ScaleDownActuator:
                 )
         self._logged = {removal.node for removal in removals}
 
-    def drained(self, group: NodeGroup, listed: ProviderGroup, spare: int) -> list[NodeDrain]:
+    def drained(
+        self, group: NodeGroup, listed: ProviderGroup, spare: int, zones: ZoneBalance
+    ) -> list[NodeDrain]:
         """Return at most `spare` nodes of a group to delete, and give up the drains that failed."""
         names = [name for name, drain in self.drains.items() if drain.removal.group == group.name]
         done: list[NodeDrain] = []
-        for name in (name for name in names if self._tasks[name].done()):
-            drain = self.drains[name]
+        ended = [self.drains[name] for name in names if self._tasks[name].done()]
+        for drain in zones.in_turn(ended, lambda drain: drain.node.provider_id):
+            name, instance = drain.node.name, drain.node.provider_id
             error = self._tasks[name].result() or drain.late_blocker() or self._twin_reason(drain)
             failed = self._failed_deletions.get(name)
             if failed and not error and not failed.may_repeat(listed):
                 if self._context.wall_clock.unix_s() <= failed.since_s + OUTAGE_S_MAX:
                     continue
                 error = "its deletion failed, and the size of its group has changed since"
+            if not (error or zones.allows(instance)):
+                if len(ended) < len(names):
+                    continue  # A node of a fuller zone may be about to go.
+                error = "AWS would rebalance the zones of its group without it"
             if len(done) >= spare:
                 error = error or "its group has reached the minimum size"
             if error and group.is_zero_or_max:
@@ -174,6 +182,7 @@ class ScaleDownActuator:
                 self.fail([name], error)
             else:
                 done.append(drain)
+                zones.remove(instance)
         return [] if group.is_zero_or_max and len(done) < len(names) else done
 
     def retry_deletion(

@@ -14,15 +14,18 @@ from springtide.apps.autoscaler.simulation_types import Simulation
 from springtide.apps.autoscaler.stored_templates import TemplateStore
 from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, NotFoundError, ObjectRef
+from springtide.engine.autoscaler.ownership import Ownership
 from springtide.engine.autoscaler.registry import ClusterRegistry, GroupBackoff, NodeState
 from springtide.engine.autoscaler.scale_up_check import ScaleUpChecker
 from springtide.engine.scaledown import Unremovable
 from springtide.model.config_map import ConfigMap
+from springtide.model.own_instances import OwnInstances
 from springtide.model.provider import API_CALL_ERROR, ProviderGroup, ScaleUpFailure
 from springtide.wire import published_groups, stored_templates
 from springtide.wire.autoscaler_status import (
     GANGS_KEY,
     KEY,
+    OWN_KEY,
     PAUSED_KEY,
     PROVIDER_KEY,
     WRITER,
@@ -35,9 +38,11 @@ from springtide.wire.autoscaler_status import (
     StatusCondition,
     StoredBackoff,
     decode_checks,
+    decode_own_instances,
     decode_pool_failures,
     decode_status,
     encode_checks,
+    encode_own_instances,
     encode_pool_failures,
     encode_status,
 )
@@ -64,6 +69,7 @@ class StatusPublisher:
         kept: Mapping[str, str],
         *,
         templates: TemplateStore,
+        ownership: Ownership,
     ) -> None:
         self.provider_state = ""
         self.gang_scale_ups = ""
@@ -73,6 +79,9 @@ class StatusPublisher:
         self._name = name
         self._kept = kept
         self._templates = templates
+        self._ownership = ownership
+        self._own_records: dict[str, OwnInstances] = {}
+        self._own_text = ""
         self._written, self._written_s = AutoscalerStatus(), 0.0
         self._stored: dict[str, str | None] = {}
         self._transitions: dict[tuple[str, str], tuple[str, str]] = {}
@@ -88,6 +97,7 @@ class StatusPublisher:
             self.provider_state = stored.data.get(PROVIDER_KEY, "")
             self.gang_scale_ups = stored.data.get(GANGS_KEY, "")
             self._restore_templates(stored.data.get(stored_templates.KEY, ""))
+            self._restore_own_instances(stored.data.get(OWN_KEY, ""))
             status = decode_status(stored.data.get(KEY, ""), self._name)
             for name, backoff in status.backoffs.items():
                 if not _outlasts_leader(backoff.error_code):
@@ -118,6 +128,23 @@ class StatusPublisher:
         except DocumentError as error:
             self._context.log("status_replaced", level="warning", message=str(error))
 
+    def _restore_own_instances(self, text: str) -> None:
+        if not text:
+            return
+        try:
+            stored = decode_own_instances(text, self._name)
+        except DocumentError as error:
+            self._context.log("status_replaced", level="warning", message=str(error))
+            return
+        self._own_records, self._own_text = stored.groups, text
+        self._ownership.restore(stored.groups, self._context.wall_clock.unix_s() - stored.time)
+
+    def _encode_own_instances(self) -> str | None:
+        if (records := self._ownership.records) != self._own_records:
+            self._own_records = dict(records)
+            self._own_text = encode_own_instances(records, self._context.wall_clock.unix_s())
+        return self._own_text or None
+
     async def publish(
         self,
         simulation: Simulation,
@@ -132,7 +159,7 @@ class StatusPublisher:
     ) -> None:
         """Update the gauges and the ConfigMap. Raises `ClusterError`.
 
-        `groups` is sent only when it has changed. If the ConfigMap `is_shared` with another
+        The other keys are sent only when they have changed. If the ConfigMap `is_shared` with another
         autoscaler, that one's status is left alone.
         """
         context = self._context
@@ -150,7 +177,11 @@ class StatusPublisher:
                 replace(item, message=_truncate(item.message)) for item in problems[:_PROBLEMS_MAX]
             ),
         )
-        stored = {published_groups.KEY: groups, stored_templates.KEY: self._templates.encode()}
+        stored = {
+            published_groups.KEY: groups,
+            stored_templates.KEY: self._templates.encode(),
+            OWN_KEY: self._encode_own_instances(),
+        }
         is_unchanged = status == self._written and stored == self._stored
         if is_unchanged and now_s < self._written_s + HEARTBEAT_S:
             return
@@ -158,10 +189,10 @@ class StatusPublisher:
         if self._is_restored and context.settings.writes_status and context.may_write:
             text = encode_status(self._with_times(status, now_s))
             data = {PAUSED_KEY: text} if is_shared else {KEY: text, PAUSED_KEY: None}
-            result = await self._write(data if stored == self._stored else data | stored, stored)
-            if stored == self._stored:
-                # The next loop restores groups that another writer has changed.
-                stored = {key: result.data.get(key) for key in stored}
+            changed = {k: text for k, text in stored.items() if self._stored.get(k, "") != text}
+            result = await self._write(data | changed, stored)
+            # The next loop restores what another writer has changed.
+            stored = {key: result.data.get(key) for key in stored}
         self._written, self._written_s, self._stored = status, now_s, stored
 
     async def save_provider_state(self, text: str) -> None:
@@ -176,6 +207,13 @@ class StatusPublisher:
         if text != self.gang_scale_ups and context.settings.writes_status and context.may_write:
             await self._write({GANGS_KEY: text or None}, {})
             self.gang_scale_ups = text
+
+    async def save_own_instances(self) -> None:
+        """Store what we have launched at once. Raises `ClusterError`."""
+        if self._context.settings.writes_status:
+            text = self._encode_own_instances()
+            await self._write({OWN_KEY: text}, {})
+            self._stored[OWN_KEY] = text
 
     async def _write(
         self, change: Mapping[str, str | None], unchanged: Mapping[str, str | None]

@@ -75,7 +75,6 @@ class ClusterApiProvider:
             self._warn(f"No selected MachineDeployment or MachinePool is annotated {MAX_SIZE}.")
             return []
         if len(clusters) > 1:
-            # The machines of another cluster would be deleted for never registering in this one.
             raise ProviderError(
                 f"The groups belong to several clusters ({', '.join(sorted(map('/'.join, clusters)))}). "
                 "Select one with --node-group-auto-discovery=clusterapi:namespace=NAMESPACE,clusterName=NAME."
@@ -83,15 +82,20 @@ class ClusterApiProvider:
         namespace, cluster_name = clusters.pop()
         scope = WatchScope(namespace=namespace, labels=f"{PREFIX}cluster-name={cluster_name}")
         self._machines = defaultdict(list)
-        for machine in await self._cluster.list_objects(machines, Machine, scope):
+        listed = await self._cluster.list_objects(machines, Machine, scope)
+        for machine in listed:
             self._machines[machine.group].append(machine)
+        # Those of the control plane show whose an empty group is.
+        members = frozenset(machine.id for machine in listed if machine.has_joined)
+        names = frozenset({f"{namespace}/{cluster_name}"})
         if await self._is_paused(namespace, cluster_name):
             scalables = {name: (s.paused(), body) for name, (s, body) in scalables.items()}
         groups = []
         for name, (scalable, body) in scalables.items():
             try:
                 templates = await self._infrastructure(body, namespace)
-                groups.append(self._group(name, scalable, body, templates))
+                group = self._group(name, scalable, body, templates)
+                groups.append(replace(group, cluster_names=names, cluster_members=members))
             except (InvalidDocumentError, ClusterError) as error:
                 groups.append(frozen_group(name, error))
         return groups

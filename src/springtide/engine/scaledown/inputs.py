@@ -116,6 +116,11 @@ class ScaleDownInput(msgspec.Struct, frozen=True, kw_only=True):
         """Return the pods that are bound to a node."""
         return self.evictable.residents.on(self.tables.ledger.rows[node])
 
+    def instance_of(self, node: str) -> str:
+        """Return a node's provider ID."""
+        ledger = self.tables.ledger
+        return ledger.nodes[ledger.rows[node]].provider_id
+
     def price_of(self, node: str) -> float:
         """Return what the removal of a group's node saves per hour, or 0 if that is unknown."""
         if node in self.prepaid:

@@ -18,6 +18,7 @@ from springtide.engine.scaledown.results import (
     UnremovableReason,
 )
 from springtide.engine.scaledown.unneeded import UNREMOVABLE, UnneededNodes, live_reason
+from springtide.engine.scaledown.zone_balance import ZoneBalance
 from springtide.model.overlay import Overlay
 
 _REPLAYED_PODS_MAX: Final = 16
@@ -97,16 +98,23 @@ class ScaleDownPlanner(UnneededNodes):
         loops = max(1, int(self._options.unneeded_s / self._interval_s))
         remaining = min(len(self.unneeded) + 2 * per_loop, (loops + 1) * per_loop)
         removals, pods_on = [], {}
+        zones = ZoneBalance(cluster.groups.values())
+        for name in cluster.tables.ledger.rows.keys() & cluster.deleting:
+            zones.remove(cluster.instance_of(name))
         overlay = Overlay(cluster.tables.ledger)
         with overlay.trial():
             simulator = RemovalSimulator(cluster, overlay, self._options, now_s, self.memory)
-            for name in names:
+            for name in zones.in_turn(names, cluster.instance_of):
                 if remaining <= 0:
                     break
+                if not zones.allows(instance := cluster.instance_of(name)):
+                    self.unremovable[name] = UNREMOVABLE[UnremovableReason.ZONE_BALANCE]
+                    continue
                 arrived = simulator.count_arrivals(name)
                 result = simulator.remove(name)
                 if isinstance(result, NodeRemoval):
                     removals.append(result)
+                    zones.remove(instance)
                     pods_on[name] = result.pods[: len(result.pods) - arrived]
                     remaining -= not result.is_atomic
                     continue

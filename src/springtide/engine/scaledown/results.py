@@ -45,6 +45,7 @@ class UnremovableReason(StrEnum):
     POOL_BUDGET_USED = "NodePoolBudgetUsedUp"
     NO_DRAINS = "DrainsDisabled"
     NO_SUCCESSOR = "NoReplacementNode"
+    ZONE_BALANCE = "ZoneBalance"
 
 
 class BlockingReason(StrEnum):
@@ -95,6 +96,7 @@ _MESSAGES: Final[dict[Rule, str]] = {
     UnremovableReason.POOL_BUDGET_USED: "other nodes use up the disruption budget of its NodePool",
     UnremovableReason.NO_DRAINS: "Springtide protects it, and replaces it only with --scale-down-in-companion-mode",
     UnremovableReason.NO_SUCCESSOR: "its pods get no new node",
+    UnremovableReason.ZONE_BALANCE: "AWS would then terminate a node of a fuller zone; suspend the group's AZRebalance process",
     UnremovableReason.DEVICES_DOWN: "waits for a device that the node has but does not advertise",
     UnremovableReason.NOT_EVALUATED: "could not be evaluated",
     UnremovableReason.BACKOFF: "it is in backoff after a failed drain",

@@ -3,7 +3,7 @@
 That needs no new simulation, so `deletable` is cheap to call.
 """
 
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Mapping, Sequence
 from functools import cache
 from typing import Final
@@ -18,6 +18,7 @@ from springtide.engine.scaledown.results import (
     Unremovable,
     UnremovableReason,
 )
+from springtide.engine.scaledown.zone_balance import ZoneBalance
 from springtide.engine.scaleup.held_room import release_room
 from springtide.engine.scaleup.quotas import ResourceCounts, row_counts
 from springtide.engine.templates.builder import is_node_ready
@@ -48,6 +49,7 @@ class UnneededNodes:
         self._groups: Mapping[str, ProviderGroup] = {}
         self._registered: Counter[str] = Counter()
         self._working: dict[str, str] = {}
+        self._instances: defaultdict[str, str] = defaultdict(str)
         self._capacity: dict[str, ResourceCounts] = {}
 
     def _record(
@@ -62,6 +64,8 @@ class UnneededNodes:
         self._removals = list(removals)
         self._groups, self._registered = cluster.groups, Counter(cluster.group_of.values())
         self._working = _working_nodes(cluster)
+        leaving = {item.node for item in removals}.union(ledger.rows.keys() & cluster.deleting)
+        self._instances = defaultdict(str, {name: cluster.instance_of(name) for name in leaving})
         self._name_holders(cluster, now_s)
         self.unneeded = {item.node: self.unneeded.get(item.node, now_s) for item in removals}
         self._timers = {}
@@ -130,8 +134,12 @@ class UnneededNodes:
             key: max(0, sum(counts.get(key, 0) for counts in remaining) - minimum)
             for key, minimum in self._options.capacity_min
         }
+        zones = ZoneBalance(self._groups.values())
+        for removal in in_progress:
+            zones.remove(self._instances[removal.node], is_certain=not removal.pods)
         due, waiting = [], {}
-        for removal in (removal for removal in self._removals if removal.node not in started):
+        unstarted = [removal for removal in self._removals if removal.node not in started]
+        for removal in zones.in_turn(unstarted, lambda removal: self._instances[removal.node]):
             group, capacity = self._groups[removal.group], self._capacity.get(removal.node, {})
             due_s, too_early = self._timers[removal.node]
             if now_s <= due_s and removal.node not in released:
@@ -142,7 +150,10 @@ class UnneededNodes:
                 waiting[removal.node] = UnremovableReason.MIN_SIZE
             elif any(capacity.get(key, 0) > amount for key, amount in spare.items()):
                 waiting[removal.node] = UnremovableReason.MIN_CAPACITY
+            elif not zones.allows(instance := self._instances[removal.node]):
+                waiting[removal.node] = UnremovableReason.ZONE_BALANCE
             else:
+                zones.remove(instance, is_certain=not (removal.pods or removal.awaited))
                 leaving[removal.group] += 1
                 working[removal.group] -= removal.node in self._working
                 spare = {key: amount - capacity.get(key, 0) for key, amount in spare.items()}

@@ -16,6 +16,7 @@ from springtide.wire.pools.spec import taint_fields
 from springtide.wire.providers.groups import describe_group, read_options, with_prefix
 
 _TEMPLATE: Final = "k8s.io/cluster-autoscaler/node-template/"
+_CLUSTER_TAG: Final = "kubernetes.io/cluster/"
 _EBS_ZONE: Final = "topology.ebs.csi.aws.com/zone"
 _OUTSIDE: Final = frozenset({"EnteringStandby", "Standby", "Detaching", "Detached", "Warmed"})
 """Instances in these states do not count toward the desired capacity."""
@@ -63,7 +64,25 @@ class AutoScalingGroup(msgspec.Struct, frozen=True, rename="pascal", kw_only=Tru
     @property
     def is_launch_suspended(self) -> bool:
         """Return whether AWS would accept a higher capacity and launch nothing."""
-        return any(process.get("ProcessName") == "Launch" for process in self.suspended_processes)
+        return self._is_suspended("Launch")
+
+    @property
+    def balanced_zones(self) -> tuple[str, ...]:
+        """Return the zones between which AWS moves instances if their numbers differ."""
+        if not self.availability_zones[1:] or self._is_suspended("AZRebalance"):
+            return ()
+        return self.availability_zones
+
+    def _is_suspended(self, name: str) -> bool:
+        return any(process.get("ProcessName") == name for process in self.suspended_processes)
+
+    @property
+    def cluster_names(self) -> frozenset[str]:
+        """Return the clusters that the tags of EKS and of the AWS cloud provider name."""
+        tags = {tag.key: tag.value for tag in self.tags}
+        if name := tags.get("eks:cluster-name"):
+            return frozenset({name})
+        return frozenset(with_prefix(tags, _CLUSTER_TAG))
 
     @property
     def overrides(self) -> list[dict[str, Any]]:
@@ -74,7 +93,11 @@ class AutoScalingGroup(msgspec.Struct, frozen=True, rename="pascal", kw_only=Tru
     def members(self) -> tuple[Instance, ...]:
         """Return the instances under their Kubernetes provider IDs."""
         return tuple(
-            Instance(id=f"aws:///{instance.availability_zone}/{instance.instance_id}", state=state)
+            Instance(
+                id=f"aws:///{instance.availability_zone}/{instance.instance_id}",
+                state=state,
+                zone=instance.availability_zone,
+            )
             for instance in self.instances
             if (state := instance.state)
         )
@@ -154,6 +177,8 @@ def to_group(
         template_error=template_error,
         target=asg.desired_capacity,
         instances=asg.members,
+        cluster_names=asg.cluster_names,
+        balanced_zones=asg.balanced_zones,
         variants=tuple(zone_labels) if zones[1:] else (),
         options=read_options(asg.name, tags, f"{_TEMPLATE}autoscaling-options/", warn),
     )

@@ -49,6 +49,11 @@ class Machine(LiveObject, frozen=True):
         return ""
 
     @property
+    def has_joined(self) -> bool:
+        """Return whether its cluster has had a node for it, and it is not being deleted."""
+        return bool(self.status.node_ref) and not self.metadata.deletion_timestamp
+
+    @property
     def is_marked(self) -> bool:
         """Return whether we have selected this Machine for deletion."""
         return self.metadata.annotations.get(DELETE_MACHINE) == DELETE_MARK
