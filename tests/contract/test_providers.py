@@ -591,6 +591,15 @@ def test_cluster_api_ignores_the_mark_of_an_interrupted_deletion(machine_deploym
 
 
 @e2e
+def test_cluster_api_lists_the_machines_that_have_joined(machine_deployment):
+    (launched,) = machine_deployment.launch(1)
+
+    group = eventually(machine_deployment.group, lambda group: launched in group.cluster_members)
+
+    assert group.cluster_names == {"default/test"}
+
+
+@e2e
 def test_cluster_api_does_not_mix_clusters(connect, capi_plane, name):
     specs = [create_group(capi_plane, "MachineDeployment", name + suffix, L4) for suffix in "ab"]
     merge(capi_plane, f"{CORE}/machinedeployments/{name}b", {"spec": {"clusterName": "other"}})

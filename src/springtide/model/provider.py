@@ -63,6 +63,8 @@ class Instance(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     is_drifted: bool = False
     """Karpenter wants to replace it, because it no longer matches its NodePool or node class."""
     zone: str = ""
+    deleted_s: float = 0.0
+    """When Karpenter began to terminate it, in Unix seconds."""
 
 
 class GroupOptions(msgspec.Struct, frozen=True, kw_only=True, gc=False):

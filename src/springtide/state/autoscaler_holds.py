@@ -12,7 +12,7 @@ from springtide.state.evaluation import Evaluation
 from springtide.state.pool_holds import PoolHolds
 from springtide.state.timeline.names import AUTOSCALER, KARPENTER
 from springtide.state.usage.availability import is_being_removed
-from springtide.wire.k8s.capacity_holds import Disruption, pool_rules
+from springtide.wire.k8s.capacity_holds import Disruption
 
 
 def autoscaler_holds(
@@ -21,8 +21,7 @@ def autoscaler_holds(
     """Return by node why its autoscaler leaves it, as a sentence without its full stop."""
     if not removable:
         return {}
-    ledger, decoded = cluster.tables.ledger, evaluation.decoded
-    pools = PoolHolds(dict(pool_rules(decoded.pool_objects)), decoded.nodes)
+    ledger, pools = cluster.tables.ledger, PoolHolds.of(evaluation.decoded)
     outages: dict[str, str] = {}
     holds = {}
     for name in removable:
@@ -44,8 +43,7 @@ def autoscaler_holds(
 
 def _used_up_budget(pools: PoolHolds, pool: str, reason: Disruption) -> str:
     """Return which nodes leave no disruption."""
-    # Whether a schedule is active changes by the hour, so such a budget holds nothing for long.
-    allowed, nodes = pools.allowed(pool, reason, with_schedules=False), pools.disrupted(pool)
+    allowed, nodes = pools.allowed(pool, reason), pools.disrupted(pool)
     not_ready = [node.name for node in nodes if not node.is_ready]
     leaving = [node.name for node in nodes if node.is_ready]
     disrupted = [*not_ready, *leaving]

@@ -52,9 +52,9 @@ from springtide.state.evaluation import Evaluation
 from springtide.state.gangs.definition import with_excess_resources
 from springtide.state.pool_holds import PoolHolds
 from springtide.state.relevance import Subject
-from springtide.state.scale_down import unrequested_user
+from springtide.state.scale_down import unrequested_use
 from springtide.state.usage.devices import starting_nodes
-from springtide.wire.k8s.capacity_holds import Disruption, pool_rules
+from springtide.wire.k8s.capacity_holds import Disruption
 
 _TOO_YOUNG: Final = f"it is less than {format_age(Step.JOIN.normal_s)} old"
 
@@ -86,7 +86,7 @@ class NodeHolds:
         self._now_s = now_s
         self._workload = cache(self._workload_on)
         self._rules = DrainRules.of(cluster, options, now_s)
-        self._pools = PoolHolds(dict(pool_rules(decoded.pool_objects)), decoded.nodes)
+        self._pools = PoolHolds.of(decoded)
         # By the input's own present: a node of yesterday's dump has not failed to start since.
         self._starting = starting_nodes(decoded, state)
         self._relevance = evaluation.relevance
@@ -135,9 +135,7 @@ class NodeHolds:
             return Unremovable(UnremovableReason.DEVICES_DOWN, pod)
         if name in self._starting:
             return Unremovable(UnremovableReason.NOT_INITIALIZED, detail=_TOO_YOUNG)
-        if pod := unrequested_user(self._cluster, name, self._workload(name)):
-            return Unremovable(UnremovableReason.UNREQUESTED_DEVICES, pod)
-        return self._doubt(name)
+        return unrequested_use(self._cluster, name, self._now_s) or self._doubt(name)
 
     def _doubt(self, name: str) -> Unremovable | None:
         """Return what is missing or not modelled, if the node's removal depends on it."""

@@ -4,13 +4,14 @@ from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
+from springtide.engine.scaledown.drainability import is_workload
 from springtide.engine.scaledown.inputs import ScaleDownInput
+from springtide.engine.scaledown.results import Unremovable, UnremovableReason
 from springtide.engine.scheduler.preemption import PodsByNode
 from springtide.engine.templates.builder import group_nodes
 from springtide.model.accelerators import accelerator_evidence, driver_family
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
-from springtide.model.pod import Pod
 from springtide.model.prices import is_prepaid
 from springtide.model.provider import ProviderGroup
 from springtide.state.cluster_state import ClusterState
@@ -90,17 +91,24 @@ def prepaid_nodes(
     }
 
 
-def unrequested_user(cluster: ScaleDownInput, name: str, pods: Iterable[Pod]) -> Pod | None:
-    """Return a pod that may work on its node's GPUs, but could be moved to a node without any."""
+def unrequested_use(cluster: ScaleDownInput, name: str, now_s: float) -> Unremovable | None:
+    """Keep a node whose pod may work on its GPUs, but could be moved to a node without any."""
+    for pod in cluster.pods_on(name):
+        if may_use_unrequested_devices(pod, cluster.devices) and is_workload(pod, now_s):
+            has_gpus = _has_nvidia_gpus(cluster, name)
+            return Unremovable(UnremovableReason.UNREQUESTED_DEVICES, pod) if has_gpus else None
+    return None
+
+
+def _has_nvidia_gpus(cluster: ScaleDownInput, name: str) -> bool:
     ledger = cluster.tables.ledger
-    pod = next((pod for pod in pods if may_use_unrequested_devices(pod, cluster.devices)), None)
-    if pod is None or accelerator_evidence(ledger.nodes[ledger.rows[name]], "NVIDIA"):
-        return pod
+    if accelerator_evidence(ledger.nodes[ledger.rows[name]], "NVIDIA"):
+        return True
     for device_slice in cluster.devices.slices.values():
         is_local = device_slice.scope is not None and device_slice.scope.node_name == name
         if is_local and driver_family(device_slice.driver) == "NVIDIA":
-            return pod
-    return None
+            return True
+    return False
 
 
 def _may_honor_taints(decoded: DecodedInput) -> bool:

@@ -30,6 +30,7 @@ PAUSED_KEY: Final = "pausedStatus"
 """Holds the document while another autoscaler writes `KEY` of the same ConfigMap."""
 GANGS_KEY: Final = "gangScaleUps"
 """A document of its own, because it is written before a scale-up and the status after it."""
+DRIFTS_KEY: Final = "driftTimers"
 OWN_KEY: Final = "ownInstances"
 """Also written before a scale-up."""
 PROVIDER_KEY: Final = "provider"
@@ -96,6 +97,21 @@ class KeptNode(_Section, frozen=True, kw_only=True):
     reason: str
     pod: str = ""
     message: str = ""
+
+
+class DriftTimers(_Section, frozen=True, kw_only=True):
+    """How far the replacement of a drifted node has got. Times are Unix seconds.
+
+    No drifted node of its pool has been drained `since`. While the node is being replaced, `attempt`
+    is the time of the last progress. After a failure for this `cause`, the next attempt waits until
+    `retry`, and `seconds` is the longest such wait so far.
+    """
+
+    since: Seconds
+    attempt: Seconds | None = None
+    retry: Seconds = 0.0
+    seconds: Seconds = 0.0
+    cause: KeptNode | None = None
 
 
 class RequestStatus(_Section, frozen=True, kw_only=True):
@@ -205,6 +221,26 @@ def decode_own_instances(text: str, source: str) -> StoredOwnInstances:
         raise InvalidDocumentError(
             source, line=0, field=f"data.{OWN_KEY}", reason=reason
         ) from error
+
+
+class _StoredDrifts(_Section, frozen=True):
+    version: Literal[1]
+    nodes: dict[str, DriftTimers]
+
+
+def encode_drift_timers(nodes: Mapping[str, DriftTimers]) -> str:
+    """Return the value of `DRIFTS_KEY`, which is empty without nodes."""
+    return msgspec.json.encode(_StoredDrifts(1, dict(nodes))).decode() if nodes else ""
+
+
+def decode_drift_timers(text: str, source: str) -> dict[str, DriftTimers]:
+    """Read the value of `DRIFTS_KEY`. Raises `DocumentError`."""
+    try:
+        return msgspec.json.decode(text, type=_StoredDrifts).nodes
+    except msgspec.DecodeError as error:
+        reason = f"it is invalid ({error}), so the replacements of drifted nodes start afresh."
+        field = f"data.{DRIFTS_KEY}"
+        raise InvalidDocumentError(source, line=0, field=field, reason=reason) from error
 
 
 def encode_checks(checks: ScaleUpChecks) -> dict[str, Any]:

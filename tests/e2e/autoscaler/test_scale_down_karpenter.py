@@ -3,12 +3,15 @@
 Springtide has the chart's permissions. A node has one T4, which registers long after the node.
 """
 
+import math
+import time
 from collections import Counter
 from contextlib import contextmanager
 
 import pytest
 
 from springtide.base.annotations import OWNED_LABEL
+from springtide.base.timestamps import format_timestamp
 from springtide.edge import cluster as api
 from springtide.engine.scaledown.drainability import HANDOVER_TAINT
 from springtide.model.node_protection import DO_NOT_DISRUPT
@@ -314,15 +317,19 @@ def test_a_drain_of_the_previous_release_is_finished_after_an_upgrade(cluster, t
     assert (len(history.evictions()), new_claims(history)) == (2, {})
 
 
-def test_half_empty_nodes_are_drained_only_after_a_budget_of_zero_is_raised(cluster):
-    set_disruption(cluster, "0")
-    cluster.start_springtide(DRAINS)
+def run_half_empty_nodes(cluster):
     # A card holds only one of these pods, and one of the others beside it.
     cluster.sandbox.wait_for_pods(cluster.add_replica_set("large", 2, pod_spec(mib=8000)))
     cluster.fill_nodes(2)
     cluster.plane.request("DELETE", f"{REPLICA_SETS}/large")
     cluster.sandbox.wait_for_pods(2)
     assert len(set(nodes_of_pods(cluster))) == 2
+
+
+def test_half_empty_nodes_are_drained_only_after_a_budget_of_zero_is_raised(cluster):
+    set_disruption(cluster, "0")
+    cluster.start_springtide(DRAINS)
+    run_half_empty_nodes(cluster)
 
     with recording(cluster.sandbox, NODE_CLAIMS) as history:
         assert_nothing_moves(cluster, history)
@@ -352,6 +359,102 @@ def test_a_drifted_node_is_replaced_only_after_a_budget_of_zero_is_raised(cluste
 
         assert_is_replaced(cluster, history, {node})
     assert "Drifted node" not in status(cluster)
+
+
+def block_for(cluster, seconds):
+    """Schedule a daily budget of 0 that began an hour ago, and return the minute at which it ends."""
+    end_s = math.ceil((time.time() + seconds) / 60) * 60
+    start = time.gmtime(end_s - 3600)
+    hours = {"nodes": "0", "schedule": f"{start.tm_min} {start.tm_hour} * * *", "duration": "1h"}
+    disruption = {"budgets": [{"nodes": "100%"}, hours]}
+    merge(cluster.plane, f"{POOLS}/t4", {"spec": {"disruption": disruption}})
+    return end_s
+
+
+def assert_nothing_moves_until(history, end_s):
+    consistently(
+        lambda: (
+            history.evictions(),
+            new_claims(history),
+            history.first_s(api.NODES, is_disrupted),
+        ),
+        lambda found: not any(found),
+        for_s=end_s - time.time() - 2,
+    )
+
+
+def test_a_half_empty_node_stays_within_a_budgets_hours_and_goes_after_them(cluster):
+    block_for(cluster, 1800)
+    cluster.start_springtide(DRAINS)
+    run_half_empty_nodes(cluster)
+
+    with recording(cluster.sandbox, NODE_CLAIMS) as history:
+        end_s = block_for(cluster, HOLD_S)
+        message = f"stays: {ZERO_BUDGET} (t4, until {format_timestamp(end_s)})"
+        eventually(lambda: status(cluster), lambda text: message in text)
+        assert_nothing_moves_until(history, end_s)
+
+        eventually(cluster.requests, lambda names: len(names) == 1, timeout_s=WAIT_S)
+        cluster.sandbox.wait_for_pods(2)
+
+    assert (len(history.evictions()), new_claims(history)) == (1, {})
+
+
+def test_a_drifted_node_stays_within_a_budgets_hours_and_goes_after_them(cluster):
+    cluster.start_springtide(DRAINS)
+    (node,) = run_full_nodes(cluster, 1)
+
+    with recording(cluster.sandbox, NODE_CLAIMS) as history:
+        end_s = block_for(cluster, HOLD_S)
+        drift(cluster)
+
+        cause = f"{ZERO_BUDGET} (t4, until {format_timestamp(end_s)})"
+        assert_drift_is_reported(cluster, node, cause)
+        assert_nothing_moves_until(history, end_s)
+
+        assert_is_replaced(cluster, history, {node})
+
+
+@contextmanager
+def without_stock(cluster, pool):
+    """Keep the pool's new machines from joining, so that its NodeClaims wait."""
+    path, name = "/apis/admissionregistration.k8s.io/v1/validatingadmissionpolic", "sold-out"
+    rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["nodes"]}  # fmt: skip
+    check = f"object.metadata.?labels[?'{NODE_POOL}'].orValue('') != '{pool}'"
+    policy = {"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": check}]}
+    binding = {"policyName": name, "validationActions": ["Deny"]}
+    cluster.plane.create(f"{path}ies", {"metadata": {"name": name}, "spec": policy})
+    cluster.plane.create(f"{path}ybindings", {"metadata": {"name": name}, "spec": binding})
+    try:
+        consistently(cluster.gpu_nodes, bool, for_s=SETTLE_S)  # The API server loads it.
+        yield
+    finally:
+        cluster.plane.request("DELETE", f"{path}ybindings/{name}")
+        cluster.plane.request("DELETE", f"{path}ies/{name}")
+
+
+def test_a_pool_without_stock_delays_no_drain_of_another_pool(cluster, report):
+    set_disruption(cluster, "0")
+    cluster.start_springtide(DRAINS)
+    run_half_empty_nodes(cluster)
+    add_pool(cluster, "scarce", "g4dn.2xlarge")
+    pod = pod_spec(mib=15000) | {"nodeSelector": {NODE_POOL: "scarce"}}
+    cluster.sandbox.wait_for_pods(cluster.add_replica_set("scarce", 1, pod))
+    before = set(cluster.gpu_nodes())
+
+    with without_stock(cluster, "scarce"), recording(cluster.sandbox, NODE_CLAIMS) as history:
+        drift(cluster, "scarce")
+        eventually(lambda: new_claims(history), bool)
+        start_s = time.monotonic()
+        set_disruption(cluster, "1")
+
+        eventually(history.evictions, bool)
+        report(f"first eviction after {time.monotonic() - start_s:.0f} s")
+        eventually(cluster.gpu_nodes, lambda nodes: len(nodes) == 2, timeout_s=WAIT_S)
+
+        assert set(cluster.gpu_nodes()) < before
+        assert cluster.node_labels(NODE_POOL) == ["scarce", "t4"]
+        assert len(history.evictions()) == 1
 
 
 @WITH_AND_WITHOUT_DRAINS

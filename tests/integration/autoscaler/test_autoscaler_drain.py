@@ -83,7 +83,9 @@ async def test_two_pods_share_one_disruption_only_if_a_replacement_restores_it(i
     patch_pods(cluster, "little", READY if is_ready else {})
     cluster.start(**FAST)
 
-    await cluster.run(200)
+    await cluster.run(100)
+    patch_pods(cluster, "little", READY if is_ready else {})
+    await cluster.run(100)
 
     assert (cluster.cloud.calls, len(evicted(cluster))) == (calls, 3 * is_ready)
 
@@ -98,6 +100,8 @@ async def test_drain_waits_for_a_slow_replacement_to_restore_the_budget():
     await until(cluster, lambda: len(evicted(cluster)) == 2)
 
     cluster.cluster.rejects_evictions = True
+    await cluster.run(10)
+    patch_pods(cluster, "little", READY)
     await cluster.run(400)
     cluster.cluster.rejects_evictions = False
     await cluster.run(60)
@@ -368,12 +372,23 @@ async def test_pod_below_the_priority_cutoff_keeps_no_node(priority, annotations
     assert (cluster.cloud.calls, len(evicted(cluster))) == (calls, len(calls))
 
 
+async def with_one_node():
+    """Return a group whose only node stays, and whose next instances never join."""
+    pool = Pool(target=1, min_size=1, boot_s=0, driver_s=0)
+    cluster = AutoscaledCluster(a=pool)
+    cluster.deploy("first", 1, 20000)
+    await cluster.run(5)
+    pool.boot_s = float("inf")
+    return cluster
+
+
 async def with_unregistered_instance(instance, provider_id, *, is_failed=False):
-    """Return a group whose only instance has no node, and a busy node that is in no group."""
-    cluster = AutoscaledCluster(a=Pool(target=1, boot_s=float("inf")))
+    """Return a group with a node and an instance without one, and a busy node in no group."""
+    cluster = await with_one_node()
+    cluster.cloud.pools["a"].target = 2
     await cluster.run(5)
     machines = cluster.cloud.pools["a"].machines
-    machines[instance] = machines.pop("a-1")
+    machines[instance] = machines.pop("a-2")
     vars(machines[instance]).update(
         state=InstanceState.CREATING, failure=STOCK_OUT if is_failed else None
     )
@@ -417,7 +432,8 @@ async def test_instance_that_cannot_be_the_busy_node_is_deleted(instance, provid
 async def test_node_without_an_id_keeps_no_instance_that_was_requested_after_its_start(
     ready_s, is_attached, is_deleted
 ):
-    cluster = AutoscaledCluster(a=Pool(target=int(is_attached), boot_s=float("inf")))
+    cluster = await with_one_node()
+    cluster.cloud.pools["a"].target += is_attached
     since = timestamp(cluster.wall_clock.unix_s() + ready_s)
     node = plain_node("x-1")
     node["status"]["conditions"] = [
@@ -510,3 +526,73 @@ async def test_companion_gives_back_a_drained_node_instead_of_requesting_a_new_o
     await cluster.run(60)
 
     assert (cluster.cloud.calls, cluster.pending) == ([], [])
+
+
+@pytest.mark.parametrize("becomes_ready", [True, False])
+@pytest.mark.virtual_time
+async def test_last_ready_pod_of_a_service_waits_for_the_first_replacement(becomes_ready):
+    cluster = await half_empty(small=2)
+    patch_pods(cluster, "little", READY)
+    cluster.start(**FAST, drain=DrainOptions(readiness_s=200))
+    await cluster.run(150)
+    assert evicted(cluster) == ["wide", "little"]
+
+    patch_pods(cluster, "little", READY if becomes_ready else {})
+    await cluster.run(150)
+
+    assert evicted(cluster).count("little") == 1 + becomes_ready
+    assert (cluster.cloud.calls, cluster.tainted) == (REMOVED * becomes_ready, set())
+
+
+@pytest.mark.virtual_time
+async def test_sibling_that_has_long_been_unready_holds_no_drain():
+    cluster = await half_empty()
+    patch_pods(cluster, "little", READY)
+    owner = {"kind": "ReplicaSet", "name": "little", "uid": "little", "controller": True}
+    metadata = {"ownerReferences": [owner], "creationTimestamp": timestamp(1e9)}
+    patch_pods(cluster, "fixed0", {"metadata": metadata})
+    cluster.start(**FAST)
+
+    await cluster.run(100)
+
+    assert cluster.cloud.calls == REMOVED
+
+
+@pytest.mark.parametrize(
+    ("labels", "annotations", "calls"),
+    [
+        ({"notebook-name": "mine"}, {}, []),
+        ({"notebooks.kubeflow.org/workspace-name": "mine"}, {}, []),
+        ({"component": "singleuser-server"}, {}, []),
+        ({"notebook-name": "mine"}, {SAFE_TO_EVICT: "true"}, REMOVED),
+        ({"component": "hub"}, {}, REMOVED),
+    ],
+)
+@pytest.mark.parametrize("priority_cutoff", [-10, 10], ids=["ordinary", "expendable"])
+@pytest.mark.virtual_time
+async def test_notebook_keeps_its_node_unless_it_is_safe_to_evict(
+    labels, annotations, calls, priority_cutoff
+):
+    cluster = await half_empty()
+    patch_pods(cluster, "little", {"metadata": {"labels": labels, "annotations": annotations}})
+    cluster.start(**FAST, priority_cutoff=priority_cutoff)
+
+    await cluster.run(100)
+
+    assert cluster.cloud.calls == calls
+    reasons = {node.name: node.reason for node in cluster.status.idle_nodes}
+    assert reasons.get("a-1") == (None if calls else "Notebook")
+
+
+@pytest.mark.parametrize(("value", "calls"), [("all", []), ("void", REMOVED)])
+@pytest.mark.virtual_time
+async def test_pod_that_may_use_gpus_without_a_request_keeps_its_node(value, calls):
+    cluster = await half_empty()
+    pod = running_pod("direct", "a-1", meta={"annotations": {}, "labels": {"app": "direct"}})
+    pod["spec"]["containers"][0]["env"] = [{"name": "NVIDIA_VISIBLE_DEVICES", "value": value}]
+    cluster.store.create(POD_KIND, "default", pod)
+    cluster.start(**FAST)
+
+    await cluster.run(300)
+
+    assert cluster.cloud.calls == calls

@@ -118,3 +118,45 @@ async def test_a_failing_lease_request_pauses_the_autoscaler():
     cluster.start(**SETTINGS)
     await cluster.run(60)
     assert cluster.targets == {"a": 0}
+
+
+async def write_status_alone(cluster, seconds, lag_s):
+    """Do as an autoscaler without leader election."""
+    if not cluster.store.list_objects(CONFIG_MAPS):
+        cluster.store.create(CONFIG_MAPS, NAMESPACE, {"metadata": {"name": STATUS}})
+    for _ in range(seconds // 5):
+        health = {"lastProbeTime": timestamp(cluster.wall_clock.unix_s() - lag_s)}
+        status = {"clusterWide": {"health": health}, "nodeGroups": [{"name": "a"}]}
+        cluster.store.merge(
+            CONFIG_MAPS, NAMESPACE, STATUS, {"data": {"status": json.dumps(status)}}
+        )
+        await cluster.run(5)
+
+
+@pytest.mark.parametrize("has_old_lease", [False, True])
+async def test_an_autoscaler_without_a_lease_is_noticed_by_its_status(has_old_lease):
+    cluster = AutoscaledCluster(a=Pool())
+    await run_beside(cluster, 5 * has_old_lease, groups=None)
+    if not has_old_lease:
+        cluster.store.delete(LEASES, NAMESPACE, LEASE, {})
+    cluster.deploy("web", 1)
+    await write_status_alone(cluster, 5, lag_s=0)
+    cluster.start(**SETTINGS)
+
+    await write_status_alone(cluster, 120, lag_s=0)
+    assert cluster.targets == {"a": 0}
+    assert "writes ConfigMap kube-system/" in cluster.events("OtherAutoscalerActive")[-1]
+    await cluster.run(80)
+
+    assert cluster.targets == {"a": 1}
+
+
+async def test_the_old_status_of_a_removed_autoscaler_delays_nothing():
+    cluster = AutoscaledCluster(a=Pool())
+    await write_status_alone(cluster, 5, lag_s=3600)
+    cluster.deploy("web", 1)
+    cluster.start(**SETTINGS)
+
+    await cluster.run(5)
+
+    assert cluster.targets == {"a": 1}

@@ -87,7 +87,8 @@ async def test_a_node_that_is_over_half_full_is_drained_unless_a_flag_forbids_it
     [
         ({"budgets": [{"nodes": "0"}]}, "NodePoolBudget"),
         ({"budgets": [{"nodes": "0", "reasons": ["Underutilized"]}]}, "NodePoolBudget"),
-        ({"budgets": [{"nodes": "0", "schedule": "@daily", "duration": "1h"}]}, "NodePoolBudget"),
+        ({"budgets": [{"nodes": "0", "schedule": "@daily", "duration": "9h"}]}, "NodePoolBudget"),
+        ({"budgets": [{"nodes": "0", "schedule": "@daily", "duration": "1h"}]}, None),
         ({"consolidateAfter": "Never"}, "NodePoolPolicy"),
         ({"consolidationPolicy": "WhenEmpty"}, "NodePoolPolicy"),
         ({"budgets": [{"nodes": "0", "reasons": ["Drifted"]}]}, None),

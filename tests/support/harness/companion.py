@@ -113,7 +113,7 @@ class CompanionCluster(AutoscaledCluster):
         self.cluster, self.cloud = ListingCluster(self.store), self
         self._provider = "karpenter" if node_pool else "placeholder"
         self._due, self.driver_s = [], DRIVER_S
-        self.is_broken = lambda _labels: False
+        self.is_broken = self.is_sold_out = lambda _labels: False
         self.store.objects |= {("apps", "daemonsets"): {}, NODE_POOLS: {}, CLAIMS: {}}
         self.add_watched(HAMI_PLUGIN)
         self.add_node({REGION: "eastus"}, name="system")
@@ -297,6 +297,8 @@ class CompanionCluster(AutoscaledCluster):
         name, terms = claim["metadata"]["name"], claim["spec"]["requirements"]
         labels = {term["key"]: term["values"][-1] for term in terms if term["operator"] == "In"}
         labels |= claim["metadata"]["labels"]
+        if self.is_sold_out(labels):
+            return
         self.bought.append(labels)
         launched = {"metadata": {"labels": labels}, "status": {"providerID": f"vm://{name}"}}
         self.store.merge(CLAIMS, "", name, launched)

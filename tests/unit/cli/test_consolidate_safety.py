@@ -2,8 +2,10 @@
 
 import pytest
 
+from springtide.base.timestamps import parse_timestamp
 from springtide.engine.scaledown.drainability import SAFE_TO_EVICT
 from springtide.model.node_protection import DO_NOT_DISRUPT
+from springtide.wire.snapshot_marker import time_object
 from tests.support.builders.gpu_clusters import (
     GPU,
     GPU_MEMORY,
@@ -182,6 +184,7 @@ def test_do_not_disrupt_annotation_keeps_the_node():
         ({"nodes": "0", "reasons": ["Drifted"]}, [web()], REMOVED),
         ({"nodes": "10%"}, [web()], REMOVED),
         ({"nodes": "100"}, [web()], REMOVED),
+        ({"nodes": "0", "reasons": []}, [web()], REMOVED),
         ("none", [], "NodePoolBudget"),
     ],
 )
@@ -190,6 +193,40 @@ def test_node_pool_budget_of_zero_keeps_the_node(entry, pods, expected):
     pool["spec"] = {"disruption": {"budgets": [entry]}}
 
     assert outcome(two_nodes(pool, *pods, source={"karpenter.sh/nodepool": "gpu"})) == expected
+
+
+OFFICE = {"nodes": "0", "schedule": "0 9 * * mon-fri", "duration": "8h"}
+EVENING = {"nodes": "0", "schedule": "0 16 * * *", "duration": "3h30m0s"}
+
+
+@pytest.mark.parametrize(
+    ("budgets", "time", "cause"),
+    [
+        ([OFFICE], "2027-01-15T08:59:59Z", None),
+        ([OFFICE], "2027-01-15T09:00:00Z", "(gpu, until 2027-01-15T17:00:00Z)"),
+        ([OFFICE], "2027-01-15T16:59:59Z", "(gpu, until 2027-01-15T17:00:00Z)"),
+        ([OFFICE], "2027-01-15T17:00:00Z", None),
+        ([OFFICE], "2027-01-16T12:00:00Z", None),
+        ([OFFICE, EVENING], "2027-01-15T12:00:00Z", "until 2027-01-15T19:30:00Z"),
+        ([OFFICE | {"duration": "24h"}], "2027-01-12T12:00:00Z", "until 2027-01-16T09:00:00Z"),
+        ([OFFICE | {"reasons": ["Drifted"]}], "2027-01-15T12:00:00Z", None),
+        ([OFFICE | {"schedule": "@hourly"}], "2027-01-15T12:00:00Z", "leaves no gap"),
+        ([OFFICE | {"schedule": "0 0 30 2 *"}], "2027-01-15T12:00:00Z", "leaves no gap"),
+        ([OFFICE | {"schedule": "0 9 * * 7", "nodes": "9"}], "2027-01-15T12:00:00Z", "'7' is no weekday"),
+        ([OFFICE | {"duration": "1d"}], "2027-01-15T03:00:00Z", "duration: '1d' is not in hours"),
+        ([OFFICE | {"duration": None}], "2027-01-15T03:00:00Z", "does not show if that is now"),
+        ([OFFICE], None, "does not show if that is now"),
+    ],
+)  # fmt: skip
+def test_scheduled_budget_counts_at_the_time_of_the_input(budgets, time, cause):
+    pool = api_object("NodePool", "gpu", version="karpenter.sh/v1")
+    pool["spec"] = {"disruption": {"budgets": budgets}}
+    dated = [time_object(parse_timestamp(time))] if time else []
+    objects = two_nodes(pool, web(), *dated, source={"karpenter.sh/nodepool": "gpu"})
+
+    kept = {entry["name"]: entry for entry in report_of("consolidate", objects)["kept"]}
+
+    assert cause in kept["a-1"]["message"] if cause else "a-1" not in kept
 
 
 @pytest.mark.parametrize(

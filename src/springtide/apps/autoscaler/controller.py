@@ -48,6 +48,8 @@ from springtide.engine.scaleup.events import NOT_TRIGGERED, TRIGGERED
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.unschedulable import LIMIT
 from springtide.model.capacity_request import consumed_request
+from springtide.model.node import Node
+from springtide.model.node_labels import KARPENTER_POOL
 from springtide.model.pod import Pod
 from springtide.model.provider import ErrorClass, ProviderGroup
 from springtide.model.rejection import Rejection
@@ -57,6 +59,7 @@ from springtide.state.devices.waits import DevicePodWaits
 from springtide.state.extenders.classification import classify_extenders
 from springtide.wire.autoscaler_status import Problem, Scope, describe_drift
 from springtide.wire.k8s.api_resources import CAPACITY_BUFFERS, PROVISIONING_REQUESTS, ApiResource
+from springtide.wire.k8s.capacity_holds import PoolRules
 from springtide.wire.k8s.pool_kinds import COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP
 
 QUIET_S: Final = 0.1
@@ -107,7 +110,11 @@ class AutoscalerController:
             ownership=self._ownership,
         )
         self._actuator = ScaleDownActuator(
-            context, self._events, self._wake.set, is_companion=self._companion is not None
+            context,
+            self._events,
+            self._wake.set,
+            is_companion=self._companion is not None,
+            consolidates_after_s=self._consolidates_after_s,
         )
         self._release = GangRelease(context, self._registry, self._status, self._events)
         self._nominator = Nominator(context)
@@ -294,7 +301,7 @@ class AutoscalerController:
         await self._nominator.reconcile(self._simulator.nominations)
         await self._steer_cards(self._simulation)
 
-        # 8. Scale down late, and not in a loop that scales up: the plan did not see those nodes.
+        # 8. Scale down late, and not where this loop scales up: the plan did not see those nodes.
         await self._scale_down(inputs, released)
 
         # 9. Promise capacity only now that it is protected from the other autoscaler, and marked.
@@ -377,7 +384,7 @@ class AutoscalerController:
 
     def _simulation_input(self) -> SimulationInput:
         groups, nodes = self._registry.groups, self._nodes.statuses.values()
-        return SimulationInput(
+        inputs = SimulationInput(
             cache_version=self._cache.version,
             groups=tuple(map(self._sized_group, groups)),
             provided={name: state.provider_group for name, state in groups.items()},
@@ -390,15 +397,28 @@ class AutoscalerController:
             remembered=frozenset(name for name in groups if name in self._nodes.stored),
             requests=self._requests.open,
             buffers=self._buffers.open,
-            drifted=self._drifted_nodes(),
-            pool_rules=self._companion_groups.pool_rules if self._companion_groups else {},
         )
+        return inputs if self._companion_groups is None else self._with_pools(inputs)
 
-    def _drifted_nodes(self) -> frozenset[str]:
-        groups = (state.provider_group for state in self._registry.groups.values())
-        ids = {item.id for group in groups for item in group.instances if item.is_drifted}
-        nodes = self._nodes.statuses.values() if ids else ()
-        return frozenset(node.name for node in nodes if node.provider_id in ids)
+    def _with_pools(self, inputs: SimulationInput) -> SimulationInput:
+        """Add what a companion knows about the other autoscaler's pools, and the nodes that must go."""
+        assert self._companion_groups is not None
+        instances = {
+            item.id: item
+            for group in inputs.provided.values()
+            for item in group.instances
+            if item.is_drifted or item.deleted_s
+        }
+        nodes = self._nodes.statuses.values() if instances else ()
+        ending = {n.name: instances[n.provider_id] for n in nodes if n.provider_id in instances}
+        return replace(
+            inputs,
+            drifted=frozenset(name for name, item in ending.items() if item.is_drifted),
+            drift_timers=self._status.drift_timers,
+            terminating_s={name: item.deleted_s for name, item in ending.items() if item.deleted_s},
+            pool_rules=self._companion_groups.pool_rules,
+            pool_of=self._companion_groups.pool_of,
+        )
 
     def _sized_group(self, name: str) -> SizedGroup:
         registry, now_s = self._registry, self._now_s()
@@ -432,7 +452,7 @@ class AutoscalerController:
             self._simulation = await self._context.offload(
                 partial(self._simulator.run, inputs, now_s)
             )
-            self._input = inputs
+            self._input, self._status.drift_timers = inputs, self._simulation.drift_timers
             for name, obstacle in self._simulation.blocked_drifts.items():
                 if name not in blocked:
                     node = self._cache.nodes.get(name)
@@ -474,19 +494,34 @@ class AutoscalerController:
         if self._companion is not None and context.may_write:
             protected = self._actuator.unfinished.union(self._simulation.protected)
             await call_provider(self._companion.protect(self._cache.nodes, protected))
-        if not self._buffers.unknown and (
-            self._settings.is_dry_run or not self._simulation.increases
-        ):
+        growing = self._growing_groups(inputs)
+        if not self._buffers.unknown:
+            replaced = {*released, *self._simulation.replaced}
             self._actuator.start(
                 planner,
                 self._now_s(),
                 inputs.provided,
-                {*released, *self._simulation.replaced},
-                self._resizer.errors.frozen,
+                {name for name in replaced if inputs.group_of.get(name) not in growing},
+                {*self._resizer.errors.frozen, *growing},
                 may_evict=self._simulation.may_evict,
             )
         if context.may_write and self._companion is None:
             await self._actuator.mark_candidates(inputs.group_of, planner.unneeded)
+
+    def _growing_groups(self, inputs: SimulationInput) -> Collection[str]:
+        """Return the groups that this loop's scale-up holds: a companion's by pool, or else all."""
+        increases = self._simulation.increases
+        if self._settings.is_dry_run or not increases:
+            return ()
+        if self._companion is None:
+            return inputs.provided
+        pools = {inputs.pool(increase.group) for increase in increases}
+        return {name for name in inputs.provided if inputs.pool(name) in pools}
+
+    def _consolidates_after_s(self, node: Node) -> float:
+        """Return for how long Karpenter leaves an empty node."""
+        pools = self._companion_groups.pool_rules if self._companion_groups else {}
+        return pools.get(node.labels.get(KARPENTER_POOL, ""), PoolRules()).after_s
 
     def _on_pod(self, pod: Pod) -> None:
         self._actuator.on_pod(pod)

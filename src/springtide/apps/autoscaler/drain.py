@@ -13,6 +13,7 @@ from typing import Final
 from springtide.apps.autoscaler.context import AutoscalerContext, AutoscalerEvents
 from springtide.base.errors import SpringtideError
 from springtide.base.taints import DELETION_TAINT, Taint
+from springtide.base.timestamps import parse_timestamp
 from springtide.edge.cluster import (
     PODS,
     REPLICA_SETS,
@@ -195,7 +196,8 @@ class NodeDrain:
 
     async def _move(self, pod: Pod) -> None:
         """Evict a pod and wait for its replacement, unless it has been deleted meanwhile."""
-        if self.evicted and self.node.is_ready:
+        has_waited = await self._spare_last_ready(pod)
+        if (self.evicted or has_waited) and self.node.is_ready:
             await self._refresh()
         current = self._remaining.get(pod.uid)
         if current is None or current.is_terminating:
@@ -209,6 +211,39 @@ class NodeDrain:
         # Without a kubelet, evicted pods remain until their node is deleted, and so block successors.
         if await self._evict(pod, retry_s) and pod.owner and self.node.is_ready:
             await self._wait_for_replacement(pod, earlier)
+
+    async def _spare_last_ready(self, pod: Pod) -> bool:
+        """Wait while a service depends on this pod alone, because its others are still starting."""
+        clock = self._context.clock
+        deadline_s, has_waited = clock.monotonic_s() + self._options.readiness_s, False
+        while starting := self._starting_sibling(pod):
+            if clock.monotonic_s() >= deadline_s:
+                raise DrainError(
+                    f"pod {pod.key} is the last ready one of its owner, and {starting.name} has "
+                    "not become ready"
+                )
+            await asyncio.sleep(_POLL_S)
+            has_waited = True
+        return has_waited
+
+    def _starting_sibling(self, pod: Pod) -> Pod | None:
+        """Return a new pod of the same owner that is not ready, if no other one is ready."""
+        if not (pod.owner and pod.facts.is_service and pod.ready == "True" and self.node.is_ready):
+            return None
+        cached = self._context.informers.cache.pods.values()
+        siblings = {other.uid: other for other in cached if other.owner == pod.owner}
+        siblings |= {uid: new for uid, new in self._replacements.items() if new.owner == pod.owner}
+        for leaving in (pod, *self.evicted):
+            siblings.pop(leaving.uid, None)
+        oldest_s, starting = self._context.wall_clock.unix_s() - self._options.readiness_s, None
+        for other in siblings.values():
+            if other.is_terminating or not other.node_name:
+                continue
+            if other.ready == "True":
+                return None
+            if other.uid in self._replacements or parse_timestamp(other.created) > oldest_s:
+                starting = other
+        return starting
 
     async def _evict(self, pod: Pod, retry_s: float) -> bool:
         """Return whether the pod still existed."""

@@ -4,6 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from springtide.base.formatting import join_truncated
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
+from springtide.engine.scaledown import Unremovable
 from springtide.engine.scaleup.events import awaiting_message, not_triggered_message
 from springtide.engine.scaleup.plan_types import ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods
@@ -15,6 +16,7 @@ from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 from springtide.state.checks.pools import UnknownDevices
+from springtide.wire.autoscaler_status import KeptNode
 from springtide.wire.documents import DecodedInput
 
 Reasons = Sequence[tuple[Sequence[Pod], str]]
@@ -135,3 +137,9 @@ def _driver_hint(rejections: Iterable[tuple[str, Rejection]], groups: Sequence[S
         "set template.draDriver in the group's NodeGroups entry. For other devices, set "
         "template.resourceSlices, or start one node"
     )
+
+
+def kept_node(name: str, obstacle: Unremovable) -> KeptNode:
+    """Return why a node stays, as the status says it."""
+    pod = obstacle.pod.key if obstacle.pod else ""
+    return KeptNode(name=name, reason=str(obstacle.rule), pod=pod, message=obstacle.message)

@@ -77,6 +77,7 @@ class ScaleDownActuator:
         wake: Callable[[], None],
         *,
         is_companion: bool,
+        consolidates_after_s: Callable[[Node], float],
     ) -> None:
         self.drains: dict[str, NodeDrain] = {}
         self._tasks: dict[str, asyncio.Task[str]] = {}
@@ -84,6 +85,7 @@ class ScaleDownActuator:
         self._events = events
         self._wake = wake
         self._is_companion = is_companion
+        self._consolidates_after_s = consolidates_after_s
         self._taint_key = HANDOVER_TAINT if is_companion else DELETION_TAINT
         self._cooldowns_until_s: dict[str, float] = {}
         self._paused_s: float | None = None
@@ -386,7 +388,7 @@ class ScaleDownActuator:
 
     async def _hand_over(self, drain: NodeDrain, since_s: float) -> None:
         """Wait for the other autoscaler. The task is cancelled when the node goes."""
-        timeout_s = self._context.settings.drain.handover_s
+        timeout_s = self._context.settings.drain.handover_s + self._consolidates_after_s(drain.node)
         self._wake()
         while self._context.wall_clock.unix_s() < since_s + timeout_s:
             await asyncio.sleep(self._context.settings.scan_s)

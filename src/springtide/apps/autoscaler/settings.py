@@ -14,11 +14,11 @@ class DrainOptions(msgspec.Struct, frozen=True, kw_only=True):
     after_taint_s: float = 5.0
     eviction_s: float = 120.0
     readiness_s: float = 900.0
-    """How much longer an eviction is retried if an earlier one has used up its budget."""
+    """How long an eviction waits for an earlier pod's replacement to become ready, if it has to."""
     termination_s: float = 600.0
     delay_annotation_s: float = 120.0
     handover_s: float = 1800.0
-    """How long the other autoscaler has to remove a drained node, in companion mode."""
+    """How long the other autoscaler has to remove a drained node, after its `consolidateAfter`."""
 
 
 class AutoscalerSettings(msgspec.Struct, frozen=True, kw_only=True):

@@ -19,7 +19,8 @@ from springtide.apps.autoscaler.buffer_planner import BufferPlanner
 from springtide.apps.autoscaler.companion.card_planner import CardPlanner
 from springtide.apps.autoscaler.companion.removals import CompanionRemovals
 from springtide.apps.autoscaler.companion.served_nodes import ServedNodes
-from springtide.apps.autoscaler.companion.successors import Successors, real_pods
+from springtide.apps.autoscaler.companion.stand_ins import is_stand_in, only_on_new_nodes, real_pods
+from springtide.apps.autoscaler.companion.successors import Successors, after_plan, next_step
 from springtide.apps.autoscaler.context import AutoscalerContext
 from springtide.apps.autoscaler.explanations import (
     Reasons,
@@ -71,7 +72,7 @@ from springtide.state.gang_policies.gang_fit import find_policy_jobs
 from springtide.state.gang_policies.holds import plan_around_holds
 from springtide.state.gang_policies.policy_planning import plan_with_policies
 from springtide.state.prediction import scoring_input
-from springtide.state.scale_down import catalog_gpu
+from springtide.state.scale_down import catalog_gpu, unrequested_use
 from springtide.vendors.nvidia.avoided_cards import without_avoided_cards
 
 REUSE_S_MAX: Final = 60.0
@@ -100,6 +101,7 @@ class _Loop(msgspec.Struct, kw_only=True):
     expires_s: float
     pending: list[Pod] = []
     held: Reasons = ()
+    successors: Successors = Successors()
     arrivals: Sequence[tuple[Pod, str]] = ()
     """The pods that are about to start on running nodes, with those nodes."""
 
@@ -128,9 +130,8 @@ class Simulator:
 
     def __init__(self, context: AutoscalerContext, *, is_companion: bool) -> None:
         self.scale_down: ScaleDownPlanner | CompanionRemovals
-        self._successors = Successors(context.settings)
         if is_companion:
-            self.scale_down = CompanionRemovals(context.settings, self._successors)
+            self.scale_down = CompanionRemovals(context.settings)
         else:
             self.scale_down = ScaleDownPlanner(context.settings.scale_down)
         self.checker = ScaleUpChecker(context.settings.registry.startup_s)
@@ -155,7 +156,8 @@ class Simulator:
             # 1. Choose the pods that may get nodes. Those of requests and buffers come last, so
             #    that they get what the real pods leave.
             queued = self._choose_pods(loop)
-            stand_ins = self._stand_ins(loop)
+            loop.successors = self._successors(loop)
+            stand_ins = loop.successors.pods
             loop.pending += stand_ins
 
             # 2. Check the nodes that have started before planning, so that one that did not help
@@ -177,7 +179,9 @@ class Simulator:
 
             # 4. Plan the scale-up, and remember it for the next loop's hints and checks.
             with context.metrics.duration.labels("scaleUp").time():
-                result = self._successors.take(self._plan_scale_up(loop, check_input))
+                result = self._plan_scale_up(loop, check_input)
+            if stand_ins:
+                result = only_on_new_nodes(result)
             self._hints.adopt(result, now_s, settings.registry.provision_s)
             # A hint would hide these pods from the next plan.
             self._hints.forget({*loop.requests.pod_uids, *(pod.uid for pod in stand_ins)})
@@ -200,7 +204,7 @@ class Simulator:
             # 6. Look for unneeded nodes last, in what is left by arriving pods, then by requests
             #    that only check for capacity, and then by buffers.
             with context.metrics.duration.labels("findUnneeded").time():
-                moving = [*displaced, *self._successors.leaving]
+                moving = [*displaced, *loop.successors.leaving]
                 self._reserve(loop, result, unseen=unseen, displaced=moving)
                 remaining = self._keep_doubted(self._scale_down_input(loop), check.doubted)
                 loop.marks.follow(result, loop.state, loop.overlay)
@@ -276,12 +280,13 @@ class Simulator:
         loop.expires_s = min(loop.expires_s, due_s)
         return queued
 
-    def _stand_ins(self, loop: _Loop) -> list[Pod]:
-        """Return a pending copy of each pod whose node Karpenter wants to replace."""
-        inputs, nodes = loop.inputs, None
-        if inputs.pool_rules and (inputs.drifted or inputs.deleted):
-            nodes = self._served_nodes(loop, self._scale_down_input(loop))
-        return self._successors.choose(nodes)
+    def _successors(self, loop: _Loop) -> Successors:
+        """Return the nodes that Karpenter wants to replace, with a pending copy of each pod."""
+        inputs = loop.inputs
+        if not (inputs.pool_rules and (inputs.drifted or inputs.terminating_s)):
+            return Successors()
+        nodes = self._served_nodes(loop, self._scale_down_input(loop))
+        return next_step(nodes, self._context.settings)
 
     def _plan_scale_up(self, loop: _Loop, check_input: CheckInput) -> ScaleUpPlan:
         """Plan, and do so again without the pods that have to wait for a trial node."""
@@ -457,12 +462,18 @@ class Simulator:
 
     def _plan_with_successors(self, loop: _Loop, pending: Sequence[Pod]) -> ScaleUpPlan:
         """Plan again without each drifted node for which only some pods would get a new node."""
+        retry_s = loop.now_s + self._context.settings.scale_down.recheck_s
         while True:
+            step = loop.successors
+            if step.blocked:
+                # An earlier plan of this loop may have given up some nodes.
+                kept = {pod.uid for pod in step.pods}
+                pending = [pod for pod in pending if pod.uid in kept or not is_stand_in(pod)]
             with loop.overlay.trial():
-                self._successors.cordon(loop.overlay)
-                planned = self._successors.without_dropped(pending)
-                result = self._plan(loop.state, loop.inputs, planned, loop.overlay)
-            if not self._successors.drop_unhelped(result, loop.now_s):
+                step.cordon(loop.overlay)
+                result = self._plan(loop.state, loop.inputs, pending, loop.overlay)
+            loop.successors = after_plan(step, result, retry_s)
+            if len(loop.successors.replaced) == len(step.replaced):
                 return result
 
     def _plan(
@@ -642,9 +653,9 @@ class Simulator:
         if isinstance(planner, CompanionRemovals):
             nodes = self._served_nodes(loop, inputs)
             awaited = {*held, *nodes.awaited(plan, loop.arrivals)}
-            simulation = planner.update(nodes, awaited, simulation)
+            simulation = planner.update(nodes, awaited, loop.successors, simulation)
         elif self._context.settings.scales_down:
-            planner.update(inputs, now_s)
+            planner.update(inputs, now_s, extra_check=partial(unrequested_use, inputs, now_s=now_s))
         return replace(
             simulation,
             unneeded={name: inputs.group_of[name] for name in planner.unneeded},

@@ -22,6 +22,7 @@ from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.provider import ProviderGroup
+from springtide.wire.autoscaler_status import DriftTimers, KeptNode
 from springtide.wire.k8s.capacity_holds import PoolRules
 
 
@@ -42,11 +43,19 @@ class SimulationInput(msgspec.Struct, frozen=True, kw_only=True):
     remembered: frozenset[str] = frozenset()
     """The groups that have a stored template."""
     drifted: frozenset[str] = frozenset()
+    drift_timers: Mapping[str, DriftTimers] = {}
+    terminating_s: Mapping[str, float] = {}
+    """When Karpenter began to terminate each node."""
     pool_rules: Mapping[str, PoolRules] = {}
+    pool_of: Mapping[str, str] = {}
+    """The NodePool or node pool of each of a companion's groups."""
 
     def joined_s(self, node: Node) -> float:
         """Return when a node entered its group, or 0."""
         return max(unix_s(node.created) or 0.0, self.rejoined_s.get(node.name, 0.0))
+
+    def pool(self, group: str) -> str:
+        return self.pool_of.get(group, group)
 
     @property
     def unusable(self) -> frozenset[str]:
@@ -85,7 +94,8 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """The groups whose nodes a companion drains."""
     replaced: Collection[str] = ()
     """The drifted nodes that get a successor. Their drains wait for no timer."""
-    blocked_drifts: Mapping[str, Unremovable] = {}
+    blocked_drifts: Mapping[str, KeptNode] = {}
+    drift_timers: Mapping[str, DriftTimers] = {}
     forbidden_drains: Mapping[str, str] = {}
     """The running drains that their NodePools no longer allow, with the reason."""
     stranded: Mapping[str, Pod] = {}

@@ -1,14 +1,15 @@
 """Publishes the controller's state in the status ConfigMap and as gauges, and restores it."""
 
 from collections import Counter
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from datetime import UTC, datetime
-from itertools import islice
+from itertools import islice, starmap
 from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.context import AutoscalerContext
+from springtide.apps.autoscaler.explanations import kept_node
 from springtide.apps.autoscaler.metrics import set_all
 from springtide.apps.autoscaler.simulation_types import Simulation
 from springtide.apps.autoscaler.stored_templates import TemplateStore
@@ -17,12 +18,12 @@ from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, NotFoundError, Obje
 from springtide.engine.autoscaler.ownership import Ownership
 from springtide.engine.autoscaler.registry import ClusterRegistry, GroupBackoff, NodeState
 from springtide.engine.autoscaler.scale_up_check import ScaleUpChecker
-from springtide.engine.scaledown import Unremovable
 from springtide.model.config_map import ConfigMap
 from springtide.model.own_instances import OwnInstances
 from springtide.model.provider import API_CALL_ERROR, ProviderGroup, ScaleUpFailure
 from springtide.wire import published_groups, stored_templates
 from springtide.wire.autoscaler_status import (
+    DRIFTS_KEY,
     GANGS_KEY,
     KEY,
     OWN_KEY,
@@ -30,6 +31,7 @@ from springtide.wire.autoscaler_status import (
     PROVIDER_KEY,
     WRITER,
     AutoscalerStatus,
+    DriftTimers,
     KeptNode,
     PendingPods,
     Problem,
@@ -38,10 +40,12 @@ from springtide.wire.autoscaler_status import (
     StatusCondition,
     StoredBackoff,
     decode_checks,
+    decode_drift_timers,
     decode_own_instances,
     decode_pool_failures,
     decode_status,
     encode_checks,
+    encode_drift_timers,
     encode_own_instances,
     encode_pool_failures,
     encode_status,
@@ -73,6 +77,7 @@ class StatusPublisher:
     ) -> None:
         self.provider_state = ""
         self.gang_scale_ups = ""
+        self.drift_timers: Mapping[str, DriftTimers] = {}
         self._context = context
         self._registry = registry
         self._checker = checker
@@ -96,8 +101,9 @@ class StatusPublisher:
             stored = await self._context.cluster.read(CONFIG_MAP, self._name, namespace=namespace)
             self.provider_state = stored.data.get(PROVIDER_KEY, "")
             self.gang_scale_ups = stored.data.get(GANGS_KEY, "")
-            self._restore_templates(stored.data.get(stored_templates.KEY, ""))
-            self._restore_own_instances(stored.data.get(OWN_KEY, ""))
+            self._restore_key(stored, stored_templates.KEY, self._templates.restore)
+            self._restore_key(stored, OWN_KEY, self._restore_own_instances)
+            self._restore_key(stored, DRIFTS_KEY, self._restore_drift_timers)
             status = decode_status(stored.data.get(KEY, ""), self._name)
             for name, backoff in status.backoffs.items():
                 if not _outlasts_leader(backoff.error_code):
@@ -122,20 +128,19 @@ class StatusPublisher:
         except DocumentError as error:
             self._context.log("status_replaced", level="warning", message=str(error))
 
-    def _restore_templates(self, text: str) -> None:
+    def _restore_key(self, stored: ConfigMap, key: str, restore: Callable[[str], None]) -> None:
+        """A key that cannot be read costs none of the others."""
         try:
-            self._templates.restore(text)
+            if text := stored.data.get(key):
+                restore(text)
         except DocumentError as error:
             self._context.log("status_replaced", level="warning", message=str(error))
 
+    def _restore_drift_timers(self, text: str) -> None:
+        self.drift_timers = decode_drift_timers(text, self._name)
+
     def _restore_own_instances(self, text: str) -> None:
-        if not text:
-            return
-        try:
-            stored = decode_own_instances(text, self._name)
-        except DocumentError as error:
-            self._context.log("status_replaced", level="warning", message=str(error))
-            return
+        stored = decode_own_instances(text, self._name)
         self._own_records, self._own_text = stored.groups, text
         self._ownership.restore(stored.groups, self._context.wall_clock.unix_s() - stored.time)
 
@@ -181,6 +186,7 @@ class StatusPublisher:
             published_groups.KEY: groups,
             stored_templates.KEY: self._templates.encode(),
             OWN_KEY: self._encode_own_instances(),
+            DRIFTS_KEY: encode_drift_timers(self.drift_timers) or None,
         }
         is_unchanged = status == self._written and stored == self._stored
         if is_unchanged and now_s < self._written_s + HEARTBEAT_S:
@@ -261,9 +267,9 @@ class StatusPublisher:
                 PendingPods(count=len(pods), example=pods[0].key, message=_truncate(message))
                 for pods, message in simulation.unhelped[:_PENDING_MAX]
             ),
-            idle_nodes=_kept_nodes(simulation.kept_idle),
+            idle_nodes=_kept_nodes(starmap(kept_node, simulation.kept_idle.items())),
             omitted_idle_nodes=max(0, len(simulation.kept_idle) - _KEPT_NODES_MAX),
-            drifted_nodes=_kept_nodes(simulation.blocked_drifts),
+            drifted_nodes=_kept_nodes(simulation.blocked_drifts.values()),
             omitted_drifted_nodes=max(0, len(simulation.blocked_drifts) - _KEPT_NODES_MAX),
             scale_up_checks=encode_checks(self._checker.save()),
             pool_failures=encode_pool_failures(registry.pool_failures),
@@ -373,16 +379,9 @@ def _health(counts: Mapping[NodeState, int], *, is_healthy: bool) -> StatusCondi
     )
 
 
-def _kept_nodes(obstacles: Mapping[str, Unremovable]) -> tuple[KeptNode, ...]:
-    return tuple(
-        KeptNode(
-            name=name,
-            reason=str(obstacle.rule),
-            pod=obstacle.pod.key if obstacle.pod else "",
-            message=_truncate(obstacle.message),
-        )
-        for name, obstacle in islice(obstacles.items(), _KEPT_NODES_MAX)
-    )
+def _kept_nodes(nodes: Iterable[KeptNode]) -> tuple[KeptNode, ...]:
+    listed = islice(nodes, _KEPT_NODES_MAX)
+    return tuple(replace(node, message=_truncate(node.message)) for node in listed)
 
 
 def _scale_down(candidates: int) -> StatusCondition:

@@ -11,6 +11,7 @@ from springtide.apps.usage.accounts import NodeAccount
 from springtide.apps.usage.report import CardState
 from springtide.engine.placement.demand import Demands
 from springtide.model.capacity_request import consumed_request
+from springtide.model.notebooks import is_notebook
 from springtide.model.pod import Pod
 from springtide.state.capacity.bookings import booked_requests, with_virtual_pods
 from springtide.state.gang_evictions import held_homes
@@ -18,7 +19,6 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.table import TABLE
 
 _KNOWN_KINDS: Final = frozenset({"Job", *(row.kind for row in TABLE)})
-_NOTEBOOK_LABELS: Final = frozenset({"notebook-name", "notebooks.kubeflow.org/workspace-name"})
 
 
 class Band(IntEnum):
@@ -71,7 +71,7 @@ def cluster_bands(decoded: DecodedInput, nodes: Mapping[str, NodeBands]) -> tupl
 
 def _band(pod: Pod) -> Band:
     # Kubeflow runs a notebook as a StatefulSet, which would make it a service.
-    if not _NOTEBOOK_LABELS.isdisjoint(pod.labels):
+    if is_notebook(pod):
         return Band.OTHER
     if pod.facts.is_service:
         return Band.INFERENCE

@@ -23,6 +23,7 @@ from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.model.disruption import DisruptionBudget, ReplacementPolicies, ReplacementPolicy
 from springtide.model.gang import VOLCANO_GENERATED_PREFIX, PodGroup
 from springtide.model.node_protection import DO_NOT_DISRUPT
+from springtide.model.notebooks import is_notebook
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.workload import HASH_LABEL
 
@@ -274,6 +275,9 @@ class DrainRules:
             yield reason
         if pod.is_daemon or pod.is_finished or safety == "on-completion":
             return
+        # Notebooks often have a low priority, which does not make their state expendable.
+        if safety != "true" and is_notebook(pod) and not pod.is_terminating:
+            yield BlockingReason.NOTEBOOK
         if safety != "true" and pod.spec.priority >= self.priority_cutoff:
             yield from self._default_reasons(pod, options, safety)
         elif safety != "true" and (safety == "false" or self.is_undisruptable(pod)):

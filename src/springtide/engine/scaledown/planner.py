@@ -1,6 +1,6 @@
 """Finds the unneeded nodes as Cluster Autoscaler does, a limited number in each loop."""
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from math import inf
 from typing import Final
 
@@ -35,7 +35,12 @@ class ScaleDownPlanner(UnneededNodes):
         self.memory = PlacementMemory()
 
     def update(
-        self, cluster: ScaleDownInput, now_s: float, candidates: Sequence[str] | None = None
+        self,
+        cluster: ScaleDownInput,
+        now_s: float,
+        candidates: Sequence[str] | None = None,
+        *,
+        extra_check: Callable[[str], Unremovable | None] = lambda _: None,
     ) -> None:
         """Find the unneeded nodes, trying `candidates` in order; by default, all that may go."""
         ledger = cluster.tables.ledger
@@ -56,6 +61,8 @@ class ScaleDownPlanner(UnneededNodes):
                     self.unremovable[name] = UNREMOVABLE[UnremovableReason.RECENTLY_UNREMOVABLE]
                 elif reason := checker.check(name) or live_reason(cluster, name, now_s):
                     self.unremovable[name] = UNREMOVABLE[reason]
+                elif obstacle := extra_check(name):
+                    self.unremovable[name] = obstacle
                 else:
                     eligible.append(name)
             others = (name for name, entry in self.unremovable.items() if entry.reason not in _BUSY)

@@ -60,6 +60,7 @@ class BlockingReason(StrEnum):
     BUDGET = "NotEnoughPdb"
     GANG = "GangMember"
     REPLICA = "ProtectedReplica"
+    NOTEBOOK = "Notebook"
     SEVERAL_BUDGETS = "MultiplePdbs"
     JOB_RETRIES = "JobRetriesExhausted"
     JOB_UNKNOWN = "JobRetriesUnknown"
@@ -119,6 +120,7 @@ _MESSAGES: Final[dict[Rule, str]] = {
     BlockingReason.BUDGET: "has a PodDisruptionBudget that allows no further disruption",
     BlockingReason.GANG: "belongs to a running gang",
     BlockingReason.REPLICA: "is a protected stateful replica",
+    BlockingReason.NOTEBOOK: "is a notebook, whose memory would be lost",
     BlockingReason.SEVERAL_BUDGETS: "cannot be evicted, because it has several PodDisruptionBudgets",
     BlockingReason.JOB_RETRIES: "belongs to a Job that its eviction may fail",
     BlockingReason.JOB_UNKNOWN: "belongs to a Job whose remaining retries are unknown",
@@ -151,6 +153,7 @@ REMEDIES: Final[dict[Rule, str]] = {
     BlockingReason.NOT_SAFE_TO_EVICT: "If the pods may restart, remove their do-not-disrupt or safe-to-evict annotation.",
     BlockingReason.SYSTEM_POD: "Give the pods a PodDisruptionBudget.",
     BlockingReason.BUDGET: "Let the PodDisruptionBudgets allow more disruptions, or add replicas.",
+    BlockingReason.NOTEBOOK: f"Stop the notebooks. If their memory may be lost, annotate their pods {_SAFE}=true.",
     BlockingReason.SEVERAL_BUDGETS: "Select each pod with one PodDisruptionBudget only.",
     BlockingReason.JOB_RETRIES: _IGNORE_DISRUPTIONS,
     BlockingReason.JOB_COUNTS: _IGNORE_DISRUPTIONS,

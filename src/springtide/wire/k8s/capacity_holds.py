@@ -3,16 +3,18 @@
 import re
 from collections.abc import Iterable, Iterator
 from enum import StrEnum
-from math import ceil
+from math import ceil, inf
 from typing import Any, Final
 
 import msgspec
 
 from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
+from springtide.wire.k8s.cron_schedule import last_start_s, schedule_error
 from springtide.wire.k8s.pool_kinds import PoolObject
 from springtide.wire.k8s.schema import ApiStruct
 
-_BUDGET: Final = re.compile(r"([0-9]{1,9})(%?)")
+_BUDGET: Final = re.compile(r"[0-9]{1,9}%?")
+_DURATION: Final = re.compile(r"(?:[0-9]{1,6}[hm]|[0-9]{1,6}h[0-9]{1,6}m)(?:0s)?")
 
 
 class Disruption(StrEnum):
@@ -28,11 +30,27 @@ class Disruption(StrEnum):
 
 
 class PoolBudget(ApiStruct, frozen=True):
-    """A Karpenter disruption budget. Without `reasons`, it applies to all."""
+    """A Karpenter disruption budget. Without `reasons`, it applies to all.
+
+    With a `schedule`, it is in force for the `duration` from each of its times.
+    """
 
     nodes: str | int = "10%"
     reasons: tuple[str, ...] | None = None
     schedule: str | None = None
+    duration: str | None = None
+
+    @property
+    def error(self) -> str:
+        """Return why Karpenter cannot evaluate it, and so disrupts no node of the pool; or ''."""
+        if not _BUDGET.fullmatch(str(self.nodes)):
+            return f"nodes: {self.nodes!r} is no number or percentage"
+        if self.duration is None:
+            return ""
+        if not _DURATION.fullmatch(self.duration):
+            return f"duration: {self.duration!r} is not in hours and minutes"
+        error = schedule_error(self.schedule or "")
+        return error and f"schedule: {error}"
 
     @property
     def is_zero(self) -> bool:
@@ -40,14 +58,25 @@ class PoolBudget(ApiStruct, frozen=True):
         return not str(self.nodes).strip("0%")
 
     def applies(self, reason: Disruption) -> bool:
-        return not self.reasons or reason in self.reasons
+        return self.reasons is None or reason in self.reasons
 
-    def allowed(self, pool_size: int) -> int | None:
-        """Return how many nodes may be disrupted at once, or None if `nodes` is malformed."""
-        if (match := _BUDGET.fullmatch(str(self.nodes))) is None:
-            return None
+    def allowed(self, pool_size: int) -> int:
+        """Return how many nodes a valid budget lets be disrupted at once."""
+        number, percent, _ = str(self.nodes).partition("%")
         # Karpenter rounds a percentage up, so that a small pool can be disrupted at all.
-        return ceil(int(match[1]) * pool_size / 100) if match[2] else int(match[1])
+        return ceil(int(number) * pool_size / 100) if percent else int(number)
+
+    def end_s(self, now_s: float | None) -> float | None:
+        """Return when a valid budget's latest period ends, which may have passed. None is unknown.
+
+        As in `Budget.IsActive`, a schedule that has no time is always in force.
+        """
+        if self.schedule is None:
+            return inf
+        if self.duration is None or now_s is None:
+            return None
+        start_s = last_start_s(self.schedule, now_s)
+        return inf if start_s is None else start_s + _seconds(self.duration)
 
 
 class PoolRules(ApiStruct, frozen=True):

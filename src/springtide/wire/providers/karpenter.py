@@ -9,6 +9,7 @@ import msgspec
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.base.selectors import Operator, Requirement
 from springtide.base.taints import Taint
+from springtide.base.timestamps import parse_timestamp
 from springtide.model.node_group import NodeGroup
 from springtide.model.node_labels import EBS_ZONE, KARPENTER_POOL, KARPENTER_WELL_KNOWN, ZONE
 from springtide.model.provider import Instance, InstanceState, ScaleUpFailure
@@ -57,8 +58,10 @@ class NodeClaim(LiveObject, frozen=True):
     def instance(self) -> Instance:
         """Return the claim's machine, with the error if Karpenter cannot launch it."""
         key = self.status.provider_id or unlaunched_id(self.metadata.name)
-        if self.metadata.deletion_timestamp:
-            return Instance(id=key, state=InstanceState.DELETING)
+        if deleted := self.metadata.deletion_timestamp:
+            return Instance(
+                id=key, state=InstanceState.DELETING, deleted_s=parse_timestamp(deleted)
+            )
         if self.status.node_name:
             states = {(condition.type, condition.status) for condition in self.status.conditions}
             return Instance(id=key, is_drifted=("Drifted", "True") in states)

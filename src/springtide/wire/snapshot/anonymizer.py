@@ -23,6 +23,7 @@ from springtide.wire.configurations import DEVICE_CONFIG_KEY
 from springtide.wire.errors import DocumentError, MalformedObjectError
 from springtide.wire.go_regexp import MalformedPatternError, compile_pattern
 from springtide.wire.k8s import platforms
+from springtide.wire.k8s.cron_schedule import schedule_error
 from springtide.wire.k8s.kueue.topology import read_assignment
 from springtide.wire.k8s.pod_admission.namespace_policies import parse_selector
 from springtide.wire.k8s.visible_devices import REDACTED_ENTRY, exposes_devices
@@ -125,6 +126,9 @@ class _Anonymizer:
             "missingDevicePlugin": lambda text: text and "no device plugin would run there",
             "reason": lambda reason: statuses.anonymize_reason(
                 reason, self._labels.key, self._enumerated
+            ),
+            ("budgets", "schedule"): lambda text: (
+                pseudonyms.text(text) if schedule_error(text) else text
             ),
             "scaleUpBlockedBy": lambda text: text and _BLOCKED,
             "scopeName": self._enumerated,

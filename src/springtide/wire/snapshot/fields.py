@@ -74,7 +74,7 @@ _UNTYPED: Final = word_set("""
 # Those of disruption budgets and of admission.
 _UNTYPED_POLICIES: Final = word_set("""
     percentage disruption budgets nodes reasons schedule rules action onExitCodes onPodConditions
-    consolidationPolicy consolidateAfter
+    duration consolidationPolicy consolidateAfter
     serviceAccount serviceAccountName tolerationSeconds activeDeadlineSeconds volumeClaimTemplate
     securityContext privileged allowPrivilegeEscalation capabilities add drop procMount runAsNonRoot
     runAsUser seccompProfile appArmorProfile seLinuxOptions windowsOptions hostProcess

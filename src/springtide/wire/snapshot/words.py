@@ -10,6 +10,7 @@ from springtide.model.accelerators import DRIVER_RESOURCES
 from springtide.model.gang_job import CHECKPOINT_ANNOTATION
 from springtide.model.mig_config import MIG_STATE
 from springtide.model.node_labels import GKE_RESERVATION
+from springtide.model.notebooks import JUPYTERHUB_COMPONENT, KUBEFLOW_LABELS
 from springtide.model.prices import CAPACITY_LABELS
 from springtide.wire.k8s.helm_hooks import ARGO_PHASES, ARGO_POLICIES, HOOK_KEYS
 from springtide.wire.snapshot import npu_words, workloads
@@ -23,7 +24,7 @@ def word_set(text: str) -> frozenset[str]:
 WELL_KNOWN: Final = (
     workloads.NAMES
     | npu_words.NAMES
-    | frozenset(DRIVER_RESOURCES)
+    | {*DRIVER_RESOURCES, JUPYTERHUB_COMPONENT}
     | word_set("""
     default kubernetes kube-system kube-public kube-node-lease system-node-critical
     system-cluster-critical default-scheduler hami-scheduler volcano scheduler-plugins-scheduler
@@ -153,6 +154,7 @@ def is_key_known(key: str) -> bool:
     if (
         key in {AVOIDED_CARDS, CHECKPOINT_ANNOTATION, GKE_RESERVATION, MIG_STATE}
         or key in HOOK_KEYS
+        or key in KUBEFLOW_LABELS
     ):
         return True
     parts = PART.findall(key.lower())

@@ -5,6 +5,7 @@ import json
 import pytest
 
 from springtide.cli.main import run
+from springtide.wire.snapshot_marker import time_object
 
 KUEUE = "kueue.x-k8s.io/v1beta2"
 POOL = {"karpenter.sh/nodepool": "acme-pool"}
@@ -106,6 +107,12 @@ CASES = {
     "failing pool": ("plan", [BUSY, pod(), node_pool(conditions=[NOT_READY])], 1, "is pending"),
     "failing pool of a group": ("plan", [BUSY, pod(), GROUPS, node_pool(conditions=[NOT_READY])], 1, "is pending"),
     "zero budget": ("consolidate", [BUSY, node("acme-2"), node_pool(budgets=[{"nodes": "0"}])], 0, "budget"),
+    "scheduled budget": (
+        "consolidate",
+        [BUSY, node("acme-2"), time_object(1_800_000_000),
+         node_pool(budgets=[{"nodes": "0", "schedule": "0 7 * * mon-fri", "duration": "8h"}])],
+        0, "2027-01-15T15:00:00Z",
+    ),
     "never consolidated": ("consolidate", [BUSY, node("acme-2"), node_pool(consolidateAfter="Never")], 0, "Never"),
 }  # fmt: skip
 

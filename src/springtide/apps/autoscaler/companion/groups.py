@@ -53,6 +53,11 @@ class CompanionGroups:
         self._warnings: set[str] = set()
         self.pool_rules: dict[str, PoolRules] = {}
 
+    @property
+    def pool_of(self) -> dict[str, str]:
+        """Return the pool of each group."""
+        return {name: group.pool for name, group in self._provider.managed.items()}
+
     async def refresh(self) -> None:
         """Update the provider's groups. Raises `ProviderError`."""
         cache = self._cache

@@ -15,6 +15,7 @@ from springtide.apps.autoscaler.companion.group_prices import node_price, with_p
 from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.apps.autoscaler.simulation_types import SimulationInput
 from springtide.base.annotations import PROTECTED_WITH
+from springtide.engine.autoscaler.nominations import hold_nominated
 from springtide.engine.scaledown import (
     ScaleDownInput,
     ScaleDownOptions,
@@ -38,7 +39,7 @@ from springtide.state.cluster_state import ClusterState
 from springtide.state.companion_pods import CompanionPods
 from springtide.state.node_managers import is_uninitialized, node_options
 from springtide.state.pool_holds import PoolHolds
-from springtide.state.scale_down import prepaid_nodes, unrequested_user
+from springtide.state.scale_down import prepaid_nodes, unrequested_use
 from springtide.wire.k8s.capacity_holds import Disruption, PoolRules
 
 _CLUSTER_AUTOSCALER: Final = ScaleDownOptions()
@@ -66,7 +67,7 @@ class ServedNodes:
         self.cluster = cluster
         self._cache = cached
         self._settings = settings
-        self._pools = PoolHolds(inputs.pool_rules, cached.nodes.values())
+        self.pools = PoolHolds(inputs.pool_rules, cached.nodes.values(), now_s)
         self.workload = cache(self._workload_on)
         staying = cluster.group_of.keys() - cluster.deleting
         self.names = {name for name in staying if self.served_pods(name)}
@@ -101,16 +102,29 @@ class ServedNodes:
             if inputs.group_of[name] in groups or PROTECTED_WITH in self.node(name).annotations:
                 yield name
 
-    def removable(self, names: Collection[str], *, replaces: bool = False) -> Consolidation:
-        """Return which of these nodes can go together. If it `replaces` them, they are drifted."""
-        cluster = self.cluster
+    def removable(
+        self,
+        names: Collection[str],
+        *,
+        replaces: bool = False,
+        closed: Collection[str] = (),
+        places: Sequence[tuple[Pod, str]] = (),
+    ) -> Consolidation:
+        """Return which of these nodes can go together. If it `replaces` them, they are drifted.
+
+        No pod moves to a `closed` node, or takes the `places` of other pods.
+        """
+        cluster = replace(self.cluster, excluded={*self.cluster.excluded, *closed})
         if replaces:
             cluster = replace(cluster, node_options=self._any_use(names))
         # Without drains, it is Karpenter that may replace a drifted node.
         is_karpenters = replaces or not self._settings.drains_served
         drifted = self.inputs.drifted if is_karpenters else ()
         hold = cache(lambda name: self._hold(name, is_drifted=name in drifted))
-        return consolidate(cluster, _CLUSTER_AUTOSCALER, self.now_s, hold, among=names)
+        overlay = Overlay(cluster.tables.ledger)
+        with overlay.trial():
+            hold_nominated(places, cluster.tables, overlay, cluster.classifier)
+            return consolidate(cluster, _CLUSTER_AUTOSCALER, self.now_s, hold, among=names)
 
     def drift_obstacle(self, name: str) -> Unremovable | None:
         """Return what keeps a drifted node however much room its pods get."""
@@ -121,21 +135,21 @@ class ServedNodes:
 
     def pool_obstacle(self, name: str, reason: Disruption) -> Unremovable | None:
         pool = self.pool(name)
-        if pool and pool not in self._pools.rules:
+        if pool and pool not in self.pools.rules:
             return Unremovable(
                 UnremovableReason.NOT_EVALUATED, detail=f"NodePool {pool} is unknown"
             )
-        return next(self._pools.obstacles(self.node(name), reason), None)
+        return next(self.pools.obstacles(self.node(name), reason), None)
 
     def budget_left(self, name: str, reason: Disruption) -> float:
         """Return how many more nodes of this one's pool may be disrupted. Our drains count."""
         pool = self.pool(name)
-        others = self._pools.disrupted(pool, self.cluster.deleting)
+        others = self.pools.disrupted(pool, self.cluster.deleting)
         used = sum(node.name != name for node in others)
-        return self._pools.allowed(pool, reason, with_schedules=True) - used
+        return self.pools.allowed(pool, reason) - used
 
     def consolidates_after_s(self, name: str) -> float:
-        return self._pools.rules.get(self.pool(name), PoolRules()).after_s
+        return self.pools.rules.get(self.pool(name), PoolRules()).after_s
 
     @cached_property
     def checker(self) -> EligibilityChecker:
@@ -150,10 +164,10 @@ class ServedNodes:
     def _hold(self, name: str, *, is_drifted: bool) -> Unremovable | None:
         cluster, pods = self.cluster, self.workload(name)
         reason = Disruption.DRIFTED if is_drifted else Disruption.consolidation(is_empty=not pods)
-        if obstacle := self.pool_obstacle(name, reason):
+        if obstacle := self.pool_obstacle(name, reason) or unrequested_use(
+            cluster, name, self.now_s
+        ):
             return obstacle
-        if pod := unrequested_user(cluster, name, pods):
-            return Unremovable(UnremovableReason.UNREQUESTED_DEVICES, pod)
         if live := live_reason(cluster, name, self.now_s):
             return Unremovable(live)
         return self._downgrade(name) if name in self.names else None

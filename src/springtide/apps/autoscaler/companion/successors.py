@@ -1,31 +1,31 @@
-"""Gets the pods of a node that must go their next node before they are evicted.
+"""Decides which nodes get a successor now: Karpenter's terminating nodes, and drifted ones.
 
-Karpenter does that only for the pods that it can place. The plan therefore gets a *stand-in* for
-each served pod of a terminating node, and of the drifted nodes that are being replaced.
-Nothing is stored: after a restart, the same stand-ins find the nodes that were requested for them.
+Each NodePool replaces its drifted nodes in batches, whatever the others do. Nothing is kept here.
+A step follows from the cluster and from the timers in the status, and has the next timers.
 """
 
-from collections import Counter
-from collections.abc import Collection, Mapping, Sequence
-from typing import Final
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
+from typing import Final, Self
 
+import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.autoscaler.companion import stand_ins
 from springtide.apps.autoscaler.companion.served_nodes import ServedNodes
+from springtide.apps.autoscaler.explanations import kept_node
 from springtide.apps.autoscaler.settings import AutoscalerSettings
-from springtide.engine.scaledown import Unremovable, UnremovableReason, as_pending
+from springtide.engine.scaledown import Unremovable, UnremovableReason
 from springtide.engine.scaledown.backoff import DrainBackoff
 from springtide.engine.scaledown.drainability import DRAIN_TAINTS
 from springtide.engine.scaledown.results import BlockingReason
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
-from springtide.model.node_labels import INSTANCE_TYPE
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
+from springtide.wire.autoscaler_status import DriftTimers, KeptNode
 from springtide.wire.k8s.capacity_holds import Disruption
 
-_SUFFIX: Final = ":successor"
-"""Makes a stand-in a projected pod, to which nothing is written."""
 _PASSING: Final = frozenset(
     {BlockingReason.BUDGET, UnremovableReason.RESERVED, UnremovableReason.POOL_BUDGET_USED}
 )
@@ -36,53 +36,47 @@ _NO_SUCCESSOR: Final = Unremovable(UnremovableReason.NO_SUCCESSOR)
 _BUDGET_USED: Final = Unremovable(UnremovableReason.POOL_BUDGET_USED)
 
 
-def is_stand_in(pod: Pod) -> bool:
-    return pod.name.endswith(_SUFFIX)
+class Successors(msgspec.Struct, frozen=True, kw_only=True):
+    """One step. The mappings are by the name of a drifted node."""
 
+    replaced: Mapping[str, Sequence[Pod]] = {}
+    """The stand-ins of the nodes in the batches."""
+    leaving: Sequence[Pod] = ()
+    """The stand-ins of the terminating nodes."""
+    blocked: Mapping[str, KeptNode] = {}
+    timers: Mapping[str, DriftTimers] = {}
+    placed: Mapping[str, str] = {}
+    """The running node on which the plan puts a stand-in, by the stand-in's UID."""
 
-class Successors:
-    """Replaces drifted nodes in batches. Call `choose`, then `take` with the plan, then `judge`.
+    @property
+    def pods(self) -> list[Pod]:
+        """Return all stand-ins."""
+        return [*self.leaving, *(pod for pods in self.replaced.values() for pod in pods)]
 
-    `replaced` has the batch, with the time of its last progress. It `is_ready` when all of its
-    pods fit nodes that have their devices.
-    """
+    def places(self, *, without: Sequence[str] = ()) -> list[tuple[Pod, str]]:
+        """Return the stand-ins of the batches that have a running node, with that node."""
+        pods = (pod for name, pods in self.replaced.items() if name not in without for pod in pods)
+        return [(pod, self.placed[pod.uid]) for pod in pods if pod.uid in self.placed]
 
-    def __init__(self, settings: AutoscalerSettings) -> None:
-        self.replaced: dict[str, float] = {}
-        self.is_ready = False
-        self.destinations: set[str] = set()
-        """The running nodes on which the plan puts the pods of the batch."""
-        self.leaving: list[Pod] = []
-        """The stand-ins of the terminating nodes."""
-        self._settings = settings
-        self._patience_s = settings.registry.provision_s + settings.registry.startup_s
-        self._origins: dict[str, str] = {}
-        """The node of the batch for each of its stand-ins, by UID."""
-        self._dropped: set[str] = set()
-        self._blocked: dict[str, Unremovable] = {}
-        self._waiting_s: dict[str, float] = {}
-        self._failures: dict[str, tuple[DrainBackoff, Unremovable]] = {}
-        self._terminating_s: dict[str, float] = {}
+    def ready(self, nodes: ServedNodes) -> list[str]:
+        """Return the nodes of the batches in which all pods fit nodes that have their devices."""
+        waiting = set()
+        for name, pods in self.replaced.items():
+            if any(pod.uid not in self.placed for pod in pods):
+                waiting.add(nodes.pool(name))
+        return [name for name in self.replaced if nodes.pool(name) not in waiting]
 
-    def choose(self, nodes: ServedNodes | None) -> list[Pod]:
-        """Return the stand-ins to plan for. Without `nodes`, none is drifted or terminating."""
-        self._blocked, self._origins, self._dropped, self.leaving = {}, {}, set(), []
-        if nodes is None:
-            self.replaced, self._failures, self._terminating_s, self._waiting_s = {}, {}, {}, {}
-            return []
-        self.leaving = self._of_terminating(nodes)
-        if not self._settings.drains_served:
-            return self.leaving
-        self._update_batch(nodes)
-        stand_ins = list(self.leaving)
-        for name in self.replaced:
-            for pod in self._moved_pods(nodes, name):
-                stand_ins.append(_stand_in(_with_own_type(pod, nodes)))
-                self._origins[stand_ins[-1].uid] = name
-        return stand_ins
+    def reported(self, now_s: float) -> dict[str, KeptNode]:
+        """Return why drifted nodes stay. A NodePool is briefly not ready after the change that drifts it."""
+        return {
+            name: cause
+            for name, cause in self.blocked.items()
+            if cause.reason not in {*_PASSING, UnremovableReason.NO_SUCCESSOR}
+            or now_s >= self.timers[name].since + STALLED_S
+        }
 
     def cordon(self, overlay: Overlay) -> None:
-        """Empty and close the nodes of the batch for a plan. They still count for all limits."""
+        """Empty and close the nodes of the batches for a plan. They still count for all limits."""
         ledger = overlay.ledger
         rows = {ledger.rows[name] for name in self.replaced}
         holdings = ledger.holdings.items() if rows else ()
@@ -92,151 +86,128 @@ class Successors:
             cordoned = replace(node, taints=(*node.taints, *DRAIN_TAINTS))
             overlay.replace_node(row, cordoned, ledger.inventories_at(row))
 
-    def without_dropped(self, pods: Sequence[Pod]) -> Sequence[Pod]:
-        return [pod for pod in pods if pod.uid not in self._dropped] if self._dropped else pods
-
-    def drop_unhelped(self, plan: ScaleUpPlan, now_s: float) -> bool:
-        """Give up the nodes of which a pod gets no place, and return whether there were any."""
-        retry = DrainBackoff(until=now_s + self._settings.scale_down.recheck_s)
-        for stuck in plan.unschedulable if self._origins else ():
-            names = {self._origins.get(pod.uid, "") for pod in stuck.pods}
-            for name in names & self.replaced.keys():
-                self._give_up(name, _no_successor(stuck), retry)
-        dropped = [uid for uid, name in self._origins.items() if name not in self.replaced]
-        for uid in dropped:
-            del self._origins[uid]
-        self._dropped.update(dropped)
-        return bool(dropped)
-
-    def take(self, plan: ScaleUpPlan) -> ScaleUpPlan:
-        """Return the plan with stand-ins only on its new nodes."""
-        if not (self._origins or self.leaving):
-            return plan
-        placed = {pod.uid: name for pod, name in plan.on_existing if pod.uid in self._origins}
-        self.is_ready = len(placed) == len(self._origins)
-        self.destinations = set(placed.values())
-        stuck = (replace(item, pods=real_pods(item.pods)) for item in plan.unschedulable)
+    def without(self, name: str, obstacle: Unremovable, retry: DrainBackoff) -> Self:
+        """Return the step in which the attempt to replace this node has ended."""
+        cause, last = kept_node(name, obstacle), self.timers[name]
+        timers = DriftTimers(
+            since=last.since,
+            retry=retry.until,
+            seconds=max(retry.seconds, last.seconds),
+            cause=cause,
+        )
         return replace(
-            plan,
-            on_existing=tuple(pair for pair in plan.on_existing if not is_stand_in(pair[0])),
-            unschedulable=tuple(item for item in stuck if item.pods),
+            self,
+            replaced={other: pods for other, pods in self.replaced.items() if other != name},
+            blocked={**self.blocked, name: cause},
+            timers={**self.timers, name: timers},
         )
 
-    def judge(self, nodes: ServedNodes, obstacles: Mapping[str, Unremovable]) -> None:
-        """Give up the nodes of the batch that cannot be drained after all, or that take too long."""
-        now_s = nodes.now_s
-        if _is_draining(nodes):
-            # The pods of that drain may take room that the plan has counted on.
-            self.replaced = dict.fromkeys(self.replaced, now_s)
-            return
-        for name, since_s in list(self.replaced.items()):
-            obstacle = obstacles.get(name)
-            # The search also wants room for a terminating pod, whose replacement has its own.
-            is_ending = any(pod.is_terminating for pod in nodes.workload(name))
-            is_final = obstacle is not None and obstacle.rule not in _PASSING and not is_ending
-            if is_final or now_s > since_s + self._patience_s:
-                # Each attempt may cost a node, so the next one waits twice as long.
-                last, _ = self._failures.get(name, (DrainBackoff(), None))
-                retry = last.after_failure(self._settings.delay_after_failure_s, now_s)
-                self._give_up(name, obstacle or _NO_SUCCESSOR, retry)
 
-    def blocked(self, now_s: float) -> dict[str, Unremovable]:
-        """Return why drifted nodes stay. A NodePool is briefly not ready after the change that drifts it."""
-        return {
-            name: obstacle
-            for name, obstacle in self._blocked.items()
-            if obstacle.rule not in {*_PASSING, UnremovableReason.NO_SUCCESSOR}
-            or now_s >= self._waiting_s[name] + STALLED_S
-        }
-
-    def _give_up(self, name: str, obstacle: Unremovable, retry: DrainBackoff) -> None:
-        last, _ = self._failures.get(name, (retry, None))
-        self._failures[name] = replace(retry, seconds=max(retry.seconds, last.seconds)), obstacle
-        self._blocked[name] = obstacle
-        del self.replaced[name]
-
-    def _update_batch(self, nodes: ServedNodes) -> None:
-        drifted = sorted(nodes.inputs.drifted & nodes.names.difference(nodes.cluster.excluded))
-        self._failures = {name: self._failures[name] for name in drifted if name in self._failures}
-        if not nodes.inputs.drifted.isdisjoint(nodes.inputs.draining):
-            self._waiting_s = {}
-        self._waiting_s = {name: self._waiting_s.get(name, nodes.now_s) for name in drifted}
-        for name in drifted:
-            obstacle = nodes.drift_obstacle(name)
-            if name in self._failures and nodes.now_s < self._failures[name][0].until:
-                obstacle = obstacle or self._failures[name][1]
-            if obstacle and not (name in self.replaced and obstacle.rule in _PASSING):
-                self._blocked[name] = obstacle
-        waiting = [name for name in drifted if name not in self._blocked]
-        self.replaced = {name: self.replaced[name] for name in waiting if name in self.replaced}
-        if not (self.replaced or _is_draining(nodes)):
-            self._start_batch(nodes, waiting)
-
-    def _start_batch(self, nodes: ServedNodes, waiting: Sequence[str]) -> None:
-        chosen = Counter[str]()
-        shrinking = set(map(nodes.pool, nodes.cluster.deleting))
-        for name in waiting:
-            pool, left = nodes.pool(name), nodes.budget_left(name, Disruption.DRIFTED)
-            if left <= 0 and pool not in shrinking:
-                self._blocked[name] = _BUDGET_USED
-            elif chosen[pool] < left and chosen.total() < self._settings.scale_down.parallelism_max:
-                chosen[pool] += 1
-                self.replaced[name] = nodes.now_s
-
-    def _moved_pods(self, nodes: ServedNodes, name: str) -> list[Pod]:
-        """Return the pods that need room. Those without devices too, or the drain could not start."""
-        pods = nodes.workload(name)
-        cutoff = self._settings.priority_cutoff
-        return [pod for pod in pods if pod.spec.priority >= cutoff and not _is_replaced(pod)]
-
-    def _of_terminating(self, nodes: ServedNodes) -> list[Pod]:
-        """A pod that is not evicted in time loses its stand-in, or it would keep a node for ever."""
-        rules, now_s = nodes.simulator.rules, nodes.now_s
-        names = sorted(filter(nodes.pool, nodes.inputs.deleted))
-        self._terminating_s = {name: self._terminating_s.get(name, now_s) for name in names}
-        return [
-            _stand_in(pod)
-            for name, since_s in self._terminating_s.items()
-            if now_s < since_s + self._patience_s
-            for pod in nodes.served_pods(name)
-            if pod.owner is not None
-            and not _is_replaced(pod)
-            and not rules.is_undisruptable(pod)
-            and rules.protection(pod) is not BlockingReason.GANG
-        ]
-
-
-def real_pods(pods: Collection[Pod]) -> tuple[Pod, ...]:
-    return tuple(pod for pod in pods if not is_stand_in(pod))
-
-
-def _is_draining(nodes: ServedNodes) -> bool:
-    return any(map(nodes.workload, nodes.inputs.draining))
-
-
-def _is_replaced(pod: Pod) -> bool:
-    """Most controllers replace a pod as soon as it terminates. A StatefulSet waits until it is gone."""
-    return pod.is_terminating and not (pod.owner and pod.owner.kind == "StatefulSet")
-
-
-def _stand_in(pod: Pod) -> Pod:
-    return replace(
-        as_pending(pod),
-        name=pod.name + _SUFFIX,
-        uid=pod.uid + _SUFFIX,
-        gang_links=(),
-        is_terminating=False,
-        deleted="",
+def next_step(nodes: ServedNodes, settings: AutoscalerSettings) -> Successors:
+    """Return the nodes whose pods the plan has to find room for."""
+    # A pod that is not evicted in time loses its stand-in, or it would keep a node for ever.
+    leaving = []
+    for name, since_s in sorted(nodes.inputs.terminating_s.items()):
+        if nodes.now_s < since_s + _patience_s(settings):
+            leaving += stand_ins.for_terminating(nodes, name)
+    if not settings.drains_served:
+        return Successors(leaving=leaving)
+    by_pool = defaultdict(list)
+    for name in sorted(nodes.inputs.drifted & nodes.names.difference(nodes.cluster.excluded)):
+        by_pool[nodes.pool(name)].append(name)
+    steps = [_step_of_pool(nodes, pool, names, settings) for pool, names in by_pool.items()]
+    return Successors(
+        leaving=leaving,
+        replaced={name: pods for step in steps for name, pods in step.replaced.items()},
+        blocked={name: cause for step in steps for name, cause in step.blocked.items()},
+        timers={name: timers for step in steps for name, timers in step.timers.items()},
     )
 
 
-def _with_own_type(pod: Pod, nodes: ServedNodes) -> Pod:
-    """A pod of whole devices does not say how much memory it needs, so it keeps its instance type."""
-    instance_type = nodes.node(pod.node_name).labels.get(INSTANCE_TYPE)
-    if not (instance_type and nodes.simulator.devices.needed_by(pod)):
-        return pod
-    selector = dict(pod.spec.node_selector) | {INSTANCE_TYPE: instance_type}
-    return replace(pod, spec=replace(pod.spec, node_selector=tuple(sorted(selector.items()))))
+def after_plan(step: Successors, plan: ScaleUpPlan, retry_s: float) -> Successors:
+    """Note where the pods fit. A node of which one pod gets no place is left until `retry_s`."""
+    if not step.replaced:
+        return step
+    origins = {pod.uid: name for name, pods in step.replaced.items() for pod in pods}
+    for stuck in plan.unschedulable:
+        for name in {origins.get(pod.uid, "") for pod in stuck.pods} & step.replaced.keys():
+            step = step.without(name, _no_successor(stuck), DrainBackoff(until=retry_s))
+    placed = {pod.uid: name for pod, name in plan.on_existing if pod.uid in origins}
+    return replace(step, placed=placed)
+
+
+def after_search(
+    step: Successors,
+    nodes: ServedNodes,
+    obstacles: Mapping[str, Unremovable],
+    settings: AutoscalerSettings,
+) -> Successors:
+    """Give up the nodes that cannot be drained after all, or that take too long."""
+    now_s, draining, ready = nodes.now_s, _draining_pools(nodes), step.ready(nodes)
+    for name in step.replaced:
+        timers, obstacle = step.timers[name], obstacles.get(name)
+        assert timers.attempt is not None
+        # A drain may be ahead of this one, and its pods may take room that the plan has counted on.
+        if nodes.pool(name) in draining or (draining and name in ready):
+            step = replace(step, timers={**step.timers, name: replace(timers, attempt=now_s)})
+            continue
+        # The search also wants room for a terminating pod, whose replacement has its own.
+        is_ending = any(pod.is_terminating for pod in nodes.workload(name))
+        is_final = obstacle is not None and obstacle.rule not in _PASSING and not is_ending
+        if is_final or now_s > timers.attempt + _patience_s(settings):
+            # Each attempt may cost a node, so the next one waits twice as long.
+            last = DrainBackoff(seconds=timers.seconds, until=timers.retry)
+            retry = last.after_failure(settings.delay_after_failure_s, now_s)
+            step = step.without(name, obstacle or _NO_SUCCESSOR, retry)
+    return step
+
+
+def _step_of_pool(
+    nodes: ServedNodes, pool: str, drifted: Sequence[str], settings: AutoscalerSettings
+) -> Successors:
+    now_s, inputs = nodes.now_s, nodes.inputs
+    timers = {name: inputs.drift_timers.get(name, DriftTimers(since=now_s)) for name in drifted}
+    if pool in map(nodes.pool, inputs.drifted & inputs.draining):
+        timers = {name: replace(item, since=now_s) for name, item in timers.items()}
+
+    # 1. A node stays in the batch unless something forbids its drain.
+    blocked = {}
+    for name in drifted:
+        if cause := _cause(nodes, name, timers[name]):
+            blocked[name], timers[name] = cause, replace(timers[name], attempt=None)
+    waiting = [name for name in drifted if name not in blocked]
+    batch = [name for name in waiting if timers[name].attempt is not None]
+
+    # 2. The next batch starts when this one's pods have moved, so that they all share new nodes.
+    if waiting and not batch and pool not in _draining_pools(nodes):
+        is_shrinking = pool in map(nodes.pool, nodes.cluster.deleting)
+        for name in waiting:
+            left = nodes.budget_left(name, Disruption.DRIFTED)
+            if left <= 0 and not is_shrinking:
+                blocked[name] = kept_node(name, _BUDGET_USED)
+            elif len(batch) < min(left, settings.scale_down.parallelism_max):
+                batch.append(name)
+                timers[name] = replace(timers[name], attempt=now_s)
+    replaced = {name: stand_ins.for_drifted(nodes, name) for name in batch}
+    return Successors(replaced=replaced, blocked=blocked, timers=timers)
+
+
+def _cause(nodes: ServedNodes, name: str, timers: DriftTimers) -> KeptNode | None:
+    """Return what keeps a drifted node out of the batch."""
+    obstacle = nodes.drift_obstacle(name)
+    if obstacle is None:
+        return timers.cause if nodes.now_s < timers.retry else None
+    if timers.attempt is not None and obstacle.rule in _PASSING:
+        return None
+    return kept_node(name, obstacle)
+
+
+def _patience_s(settings: AutoscalerSettings) -> float:
+    return settings.registry.provision_s + settings.registry.startup_s
+
+
+def _draining_pools(nodes: ServedNodes) -> set[str]:
+    return {nodes.pool(name) for name in nodes.inputs.draining if nodes.workload(name)}
 
 
 def _no_successor(stuck: UnschedulablePods) -> Unremovable:
