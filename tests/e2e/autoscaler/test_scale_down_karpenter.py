@@ -13,6 +13,7 @@ import pytest
 from springtide.base.annotations import OWNED_LABEL
 from springtide.base.timestamps import format_timestamp
 from springtide.edge import cluster as api
+from springtide.edge.machine import MachineWallClock
 from springtide.engine.scaledown.drainability import HANDOVER_TAINT
 from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.wire.k8s.api_resources import ApiResource
@@ -363,7 +364,7 @@ def test_a_drifted_node_is_replaced_only_after_a_budget_of_zero_is_raised(cluste
 
 def block_for(cluster, seconds):
     """Schedule a daily budget of 0 that began an hour ago, and return the minute at which it ends."""
-    end_s = math.ceil((time.time() + seconds) / 60) * 60
+    end_s = math.ceil((MachineWallClock().unix_s() + seconds) / 60) * 60
     start = time.gmtime(end_s - 3600)
     hours = {"nodes": "0", "schedule": f"{start.tm_min} {start.tm_hour} * * *", "duration": "1h"}
     disruption = {"budgets": [{"nodes": "100%"}, hours]}
@@ -379,7 +380,7 @@ def assert_nothing_moves_until(history, end_s):
             history.first_s(api.NODES, is_disrupted),
         ),
         lambda found: not any(found),
-        for_s=end_s - time.time() - 2,
+        for_s=end_s - MachineWallClock().unix_s() - 2,
     )
 
 

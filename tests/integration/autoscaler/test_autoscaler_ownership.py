@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import random
 from math import inf
 
 import pytest
@@ -14,6 +15,7 @@ from tests.support.builders.gpu_clusters import plain_node
 from tests.support.fakes.cloud import Pool
 from tests.support.harness.autoscaler import NODE_KIND, AutoscaledCluster
 from tests.support.harness.aws_cluster import aws_cluster
+from tests.support.sampling import sampled
 
 pytestmark = pytest.mark.virtual_time
 
@@ -337,3 +339,32 @@ async def test_drained_node_stays_if_its_zone_has_lost_another_meanwhile():
 
         assert (list(map(group.count_in, ZONES)), cluster.tainted) == ([3, 2], set())
         assert len(cluster.account.launched) == 6
+
+
+@pytest.mark.parametrize("seed", sampled(range(12), stride=12))
+async def test_no_history_on_aws_ends_a_foreign_instance_or_causes_a_rebalancing(seed):
+    rng = random.Random(seed)
+    ours = {"zones": (*ZONES, "us-east-1c"), "max_size": 12, "launch_s": 5}
+    with aws_cluster(theirs={"desired": 4}, a=ours, empty={}) as cluster:
+        if seed % 2:
+            tag(cluster, theirs="production", empty="production", a="staging")
+        cluster.cloud.foreign = {"theirs", "empty"}
+        group, rebalanced = cluster.account.groups["a"], []
+        group.desired, cluster.account.on_replaced = 1, rebalanced.append
+        await cluster.run(40)
+        foreign = list(cluster.account.groups["theirs"].instances)
+        cluster.start(**QUICK)
+
+        for _ in range(12):
+            app, mib = rng.choice([("web", 6000), ("train", WHOLE)])
+            cluster.deploy(app, rng.choice([0, 1, 3, 9]), mib)
+            group.termination_hook_s = rng.choice([0, 30])
+            if rng.random() < 0.3:
+                restart(cluster)
+            await cluster.run(rng.choice([15, 45, 120]))
+        for app in ("web", "train"):
+            cluster.deploy(app, 0)
+        await cluster.run(300)
+
+        assert (cluster.account.groups["theirs"].alive, rebalanced) == (foreign, [])
+        assert cluster.targets == {"theirs": 4, "a": 0, "empty": 0}

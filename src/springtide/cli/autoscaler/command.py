@@ -135,7 +135,11 @@ class _AutoscalerGroup(SuggestingGroup):
     "--scale-down-delay-after-add to 0s, --unremovable-node-recheck-timeout to 1m, and "
     "--scale-down-unneeded-time to 1m, or to 10m while the load swings.",
 )
-@_duration("--scale-down-handover-timeout", "30m", "How long that autoscaler has to remove a node.")
+@_duration(
+    "--scale-down-handover-timeout",
+    "30m",
+    "How long that autoscaler has to remove a node, after any consolidateAfter.",
+)
 @_option("--cloud-config", "", "Configuration file of the provider.", metavar="FILE")
 @_boolean(
     "--clusterapi-cloud-config-authoritative",

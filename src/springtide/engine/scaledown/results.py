@@ -146,7 +146,7 @@ REMEDIES: Final[dict[Rule, str]] = {
     UnremovableReason.TURNED_OFF: "Run the autoscaler with --scale-down-enabled.",
     UnremovableReason.MIN_SIZE: "Lower the minimum size of their groups.",
     UnremovableReason.NOT_UNDERUTILIZED: "Raise the autoscaler's --scale-down-utilization-threshold, or its --scale-down-gpu-utilization-threshold for device nodes.",
-    UnremovableReason.POOL_BUDGET: "Raise the disruption budget of their NodePools.",
+    UnremovableReason.POOL_BUDGET: "Raise the disruption budget of their NodePools, or wait for the end of a scheduled one.",
     UnremovableReason.POOL_POLICY: "Give their NodePools consolidationPolicy: WhenEmptyOrUnderutilized, a duration in consolidateAfter, and no replicas.",
     BlockingReason.NOT_REPLICATED: f"If the pods may be lost, annotate them {_SAFE}=true.",
     BlockingReason.LOCAL_STORAGE: f"If the volumes may be lost, list them in the pod annotation {_SAFE}-local-volumes, or run the autoscaler with --skip-nodes-with-local-storage=false.",
