@@ -47,9 +47,9 @@ def loops(endpoint) -> float:
     return sample(endpoint, "cluster_autoscaler_function_duration_seconds_count", "main") or 0
 
 
-def settle(endpoint, condition) -> None:
+def settle(endpoint, condition, *, extra_s=0) -> None:
     """Wait for the condition, and then for three more loops."""
-    until(condition)
+    until(condition, extra_s=extra_s)
     last = loops(endpoint) + 3
     until(lambda: loops(endpoint) >= last)
 

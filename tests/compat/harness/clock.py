@@ -19,12 +19,12 @@ def timestamp(age_s: float = 0) -> str:
     return time.strftime("%Y-%m-%dT%H:%M:%SZ", time.gmtime(now_s() - age_s))
 
 
-def until(condition, process=None) -> bool:
+def until(condition, process=None, *, extra_s=0) -> bool:
     """Wait for a condition, at most while `process` runs; return whether it came.
 
     A timeout raises nothing, so that the check reports what it saw instead.
     """
-    deadline = time.monotonic() + WAIT_S
+    deadline = time.monotonic() + WAIT_S + extra_s
     while time.monotonic() < deadline and (process is None or process.poll() is None):
         with suppress(OSError, http.client.HTTPException):
             if condition():

@@ -15,7 +15,7 @@ from tests.compat.checks.reports import live_fields, opens_whole, replicas_manif
 from tests.compat.checks.routes import call_routes
 from tests.compat.checks.surface import surface
 from tests.compat.checks.ui import run_ui
-from tests.compat.harness.autoscaler import no_schedule_taints, run_autoscaler, target_size
+from tests.compat.harness.autoscaler import no_schedule_taints, run_autoscaler, settle, target_size
 from tests.compat.harness.clock import until
 from tests.compat.harness.fake_cluster import fake_cluster
 from tests.compat.harness.files import fixtures_of
@@ -137,6 +137,8 @@ def autoscaler_kwok(workspace):
     with fake_cluster(workspace, items) as cluster:
         status = live_fields(workspace, cluster, "autoscaler", "status")
         with run_autoscaler(workspace, FIXTURES, cluster, "kwok") as autoscaler:
+            # This status names no writer, so for a minute it may be another autoscaler's.
+            settle(autoscaler, lambda: not no_schedule_taints(cluster), extra_s=60)
             pools = sorted(node["metadata"]["labels"]["pool"] for node in cluster.all("Node"))
             taints = no_schedule_taints(cluster)
             backoff = sample(autoscaler, "cluster_autoscaler_node_group_backoff_status", "l4")
