@@ -121,6 +121,19 @@ class MemoryCluster:
         with _translate_errors(target):
             self.store.merge(_resource_of(target), target.namespace, target.name, body)
 
+    async def apply(self, target: ObjectRef, fields: Mapping[str, Any], *, manager: str) -> None:
+        """Unlike the real server, this does not know that others may own a field too."""
+        earlier = self.store.applied.get((target.uid, manager), {})
+        await self.patch_object(target, _replacing(earlier, fields))
+        self.store.applied[target.uid, manager] = fields
+
+    async def list_objects(self, resource, schema, scope=ALL_OBJECTS):
+        key = _group_resource(resource.group, resource.plural)
+        if key not in self.store.objects:
+            raise NotServedError(f"{resource.name} are not served")
+        objects = self.store.list_objects(key)
+        return [msgspec.json.decode(_raw(o), type=schema) for o in objects if _is_in(scope, o)]
+
     async def set_finalizers(self, target: ObjectRef, finalizers: Sequence[str]) -> None:
         await self.patch_object(target, {"metadata": {"finalizers": list(finalizers)}})
 
@@ -256,7 +269,7 @@ class _Informer(Generic[T]):
             self._kind.resource.group, self._kind.resource.plural
         ):
             return
-        if self._is_in_scope(object_change.after):
+        if _is_in(self._scope, object_change.after):
             assert object_change.after is not None
             await self.upsert(object_change.after)
         elif object_change.before is not None:
@@ -265,7 +278,7 @@ class _Informer(Generic[T]):
                 await self._deliver(Deleted(key, self._uids.pop(key)))
 
     async def upsert(self, obj: Object) -> None:
-        if not self._is_in_scope(obj):
+        if not _is_in(self._scope, obj):
             return
         key, uid, version = _key(obj), obj["metadata"]["uid"], obj["metadata"]["resourceVersion"]
         try:
@@ -277,13 +290,24 @@ class _Informer(Generic[T]):
         self._uids[key] = uid
         await self._deliver(change(key=key, uid=uid, version=version, record=record))
 
-    def _is_in_scope(self, obj: Object | None) -> bool:
-        scope = self._scope
-        return (
-            obj is not None
-            and scope.namespace in ("", obj["metadata"].get("namespace"))
-            and matches(scope.labels, scope.fields, obj)
-        )
+
+def _is_in(scope: WatchScope, obj: Object | None) -> bool:
+    return (
+        obj is not None
+        and scope.namespace in ("", obj["metadata"].get("namespace"))
+        and matches(scope.labels, scope.fields, obj)
+    )
+
+
+def _replacing(earlier: Mapping[str, Any], fields: Mapping[str, Any]) -> Object:
+    """Return a merge patch that sets the `fields`, and removes the other `earlier` ones."""
+    patch = dict(fields)
+    for key, value in earlier.items():
+        if isinstance(value, Mapping):
+            patch[key] = _replacing(value, fields.get(key, {}))
+        else:
+            patch.setdefault(key, None)
+    return patch
 
 
 _ERROR_TYPES: Final[Mapping[str, type[ClusterError]]] = {

@@ -87,6 +87,7 @@ class ObjectStore:
         self.is_graceful = False
         self.protected: set[str] = set()
         self.listeners: list[Callable[[ObjectChange], None]] = []
+        self.applied: dict[tuple[str, str], Mapping[str, Any]] = {}
         self._uids = 0
 
     def list_objects(self, resource: GroupResource) -> list[Object]:

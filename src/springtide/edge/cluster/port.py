@@ -148,6 +148,19 @@ class SchedulerCluster(Cluster, Protocol):
         """Merge-patch the metadata and spec of an object."""
         ...
 
+    async def apply(self, target: ObjectRef, fields: Mapping[str, Any], *, manager: str) -> None:
+        """Force a server-side apply on a custom object. `target` needs a uid, or it may be created.
+
+        The fields that the `manager` applied before, and leaves out now, are removed.
+        """
+        ...
+
+    async def list_objects(
+        self, resource: ApiResource, schema: type[T], scope: WatchScope = ALL_OBJECTS
+    ) -> list[T]:
+        """List objects. Unlike an informer's cache, the result includes every earlier write."""
+        ...
+
     async def set_finalizers(self, target: ObjectRef, finalizers: Sequence[str]) -> None:
         """Replace the finalizers of an object of a built-in kind. `target` must have a version."""
         ...

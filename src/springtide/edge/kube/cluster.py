@@ -27,6 +27,7 @@ from springtide.edge.kube.informer import Informer, InformerTiming
 from springtide.edge.kube.pagination import iter_pages
 from springtide.edge.kube.status_errors import object_error
 from springtide.edge.kube.transport import (
+    APPLY_PATCH,
     JSON,
     MERGE_PATCH,
     ApiRequest,
@@ -147,6 +148,20 @@ class KubeCluster:
     async def patch_object(self, target: ObjectRef, patch: Mapping[str, Any]) -> None:
         body = {**patch, "metadata": {**patch.get("metadata", {}), **_preconditions(target)}}
         await self._send("PATCH", _path(target), body, what=str(target), content_type=MERGE_PATCH)
+
+    async def apply(self, target: ObjectRef, fields: Body, *, manager: str) -> None:
+        resource = target.resource
+        metadata = {**fields.get("metadata", {}), **_name_fields(target), **_preconditions(target)}
+        body = {
+            **fields,
+            "apiVersion": f"{resource.group}/{resource.versions[0]}",
+            "kind": resource.kind,
+            "metadata": metadata,
+        }
+        path, query = _path(target), (("fieldManager", manager), ("force", "true"))
+        await self._send(
+            "PATCH", path, body, what=str(target), content_type=APPLY_PATCH, query=query
+        )
 
     async def set_finalizers(self, target: ObjectRef, finalizers: Sequence[str]) -> None:
         # Any write in JSON compacts embedded JSON, such as a ResourceClaim's opaque parameters. If
@@ -309,7 +324,6 @@ class KubeCluster:
     async def list_objects(
         self, resource: ApiResource, schema: type[T], scope: WatchScope = ALL_OBJECTS
     ) -> list[T]:
-        """List objects. Unlike an informer's cache, the result includes every earlier write."""
         path = resource.path(resource.versions[0], scope.namespace)
         query = [("labelSelector", scope.labels), ("fieldSelector", scope.fields)]
         decode = msgspec.json.Decoder(schema).decode
@@ -342,9 +356,12 @@ class KubeCluster:
         *,
         what: str,
         content_type: str = JSON,
+        query: Query = (),
     ) -> bytes:
         """Return the body of a 2xx response, or raise the error for its status."""
-        request = ApiRequest(method=method, path=path, body=body, content_type=content_type)
+        request = ApiRequest(
+            method=method, path=path, query=query, body=body, content_type=content_type
+        )
         response = await self._transport.send(request)
         if response.status not in _SUCCESS:
             raise object_error(response, what)

@@ -8,12 +8,11 @@ from typing import Any, Final
 from springtide.edge.cluster.errors import ForbiddenError
 from springtide.edge.kube.connection import ConnectionOptions, connect
 from springtide.edge.kube.status_errors import object_error, read_status
-from springtide.edge.kube.transport import MERGE_PATCH, ApiRequest, ApiTransport
+from springtide.edge.kube.transport import APPLY_PATCH, MERGE_PATCH, ApiRequest, ApiTransport
 from springtide.wire.k8s.admission_input import DryRunResult, WorkloadRequest
 
 _QUERY: Final = (("dryRun", "All"),)
 _STRICT: Final = (*_QUERY, ("fieldValidation", "Strict"))
-_APPLY_PATCH: Final = "application/apply-patch+yaml"
 _OK: Final = 200
 _CREATED: Final = 201
 _NOT_FOUND: Final = 404
@@ -84,7 +83,7 @@ async def _dry_run_workload(transport: ApiTransport, request: WorkloadRequest) -
             path=f"{request.path}/{request.name}",
             query=(*_STRICT, *manager),
             body=patch.json or request.json,
-            content_type=_APPLY_PATCH if manager else MERGE_PATCH,
+            content_type=APPLY_PATCH if manager else MERGE_PATCH,
         )
         if request.name and (updated := await transport.send(update)).status != _NOT_FOUND:
             response = updated

@@ -10,6 +10,7 @@ Query = Sequence[tuple[str, str]]
 
 JSON: Final = "application/json"
 MERGE_PATCH: Final = "application/merge-patch+json"
+APPLY_PATCH: Final = "application/apply-patch+yaml"
 
 
 class ApiResponse(msgspec.Struct, frozen=True, kw_only=True):

@@ -18,7 +18,13 @@ from springtide.edge.cluster.errors import (
     ForbiddenError,
 )
 from springtide.edge.kube.status_errors import object_error
-from springtide.edge.kube.transport import MERGE_PATCH, ApiRequest, ApiResponse, ApiTransport
+from springtide.edge.kube.transport import (
+    APPLY_PATCH,
+    MERGE_PATCH,
+    ApiRequest,
+    ApiResponse,
+    ApiTransport,
+)
 from springtide.replicas.executors.errors import (
     ActionFailedError,
     ObservationError,
@@ -32,7 +38,6 @@ from springtide.replicas.model.execution import (
 )
 
 _OK: Final = 200
-_APPLY_PATCH: Final = "application/apply-patch+yaml"
 
 
 class ScaleTargetRef(msgspec.Struct, frozen=True, kw_only=True):
@@ -183,7 +188,7 @@ class KubeScaleExecutor:
                 "metadata": {"name": self._target.name, "resourceVersion": self._version},
                 "spec": {"replicas": replicas},
             },
-            content_type=_APPLY_PATCH,
+            content_type=APPLY_PATCH,
         )
         # After a conflict, the version has changed already.
         with suppress(ConflictError):
