@@ -8,6 +8,7 @@ from typing import Final, Generic, Never, Protocol, TypeVar
 
 from prometheus_client import CollectorRegistry
 
+from springtide.edge.cluster.leadership import repeat_writes_while
 from springtide.edge.serving import HealthCheck
 from springtide.runtime.health import Checks, ReadinessChecks, metrics_route, probe_routes
 from springtide.runtime.leader_election import LeaderElector, LeadershipCallback, SoleLeader
@@ -126,7 +127,8 @@ class ControllerRunner(Generic[ControllerT]):
         async with self._open_controller() as controller, asyncio.TaskGroup() as group:
             if not self._term_ended.is_set():
                 self.controller = controller
-                task = group.create_task(controller.run())
+                with repeat_writes_while(self.is_leader):
+                    task = group.create_task(controller.run())
                 await self._term_ended.wait()
                 self.controller = None
                 if self._stop_controller is None:

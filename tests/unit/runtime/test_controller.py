@@ -5,6 +5,7 @@ from contextlib import nullcontext
 
 import pytest
 
+from springtide.edge.cluster.leadership import may_repeat_write
 from springtide.runtime.controller import TAKEOVER_S, ControllerRunner
 
 
@@ -27,6 +28,9 @@ class FakeElector:
 
     async def run(self):
         await asyncio.Event().wait()
+
+    def is_leader(self):
+        return True
 
     async def release(self):
         self.events.append("released")
@@ -102,3 +106,19 @@ async def test_shutdown_releases_the_lease_after_the_controller_has_finished():
     await asyncio.sleep(10)
 
     assert process.events == ["started", "finished", "released"]
+
+
+@pytest.mark.virtual_time
+async def test_a_controller_that_finishes_after_its_term_repeats_no_throttled_write(monkeypatch):
+    async def run(self):
+        self.events.append(may_repeat_write())
+        await self._stopped.wait()
+        self.events.append(may_repeat_write())
+
+    monkeypatch.setattr(FakeController, "run", run)
+    process = Process(FakeController.stop)
+
+    await process.set_leading(is_leading=True)
+    await process.set_leading(is_leading=False)
+
+    assert process.events == [True, False]

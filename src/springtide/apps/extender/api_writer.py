@@ -17,19 +17,17 @@ from springtide.base.clock import WallClock
 from springtide.edge.cluster import (
     NODES,
     PODS,
-    ApiServerError,
     ClusterError,
     ClusterTimeoutError,
     ConflictError,
-    EvictionBlockedError,
     InvalidObjectError,
     MetadataPatch,
     NotFoundError,
-    ThrottledError,
     TypedResource,
     node_ref,
     pod_ref,
 )
+from springtide.edge.cluster.leadership import repeat_writes_while
 from springtide.edge.cluster.port import SchedulerCluster
 from springtide.edge.json_log import Log, log_exception
 from springtide.edge.timeouts import SharedTimeout
@@ -55,8 +53,6 @@ from springtide.runtime.events import BACKLOG_MAX, EventRecorder
 
 T = TypeVar("T")
 
-RETRIES_MAX: Final = 10
-RETRY_AFTER_S: Final = 1.0
 EVENT_BATCH_S: Final = 0.25
 """Normal events are sent at this interval, because a burst costs less CPU time than single requests."""
 _TERMINAL_PHASES: Final = ("Succeeded", "Failed")
@@ -123,6 +119,7 @@ class ApiWriter:
         self._tasks: dict[str, asyncio.Task[None]] = {}
         self.on_outcome: OutcomeCallback = _unexpected_outcome
         self.on_bind_result: BindCallback = _unexpected_bind
+        self.holds_lease: Callable[[], bool] = lambda: True
         self.dropped = 0
         self.failed = 0
 
@@ -165,7 +162,7 @@ class ApiWriter:
         earlier = self._tasks.get(_queue_key(command))
         if earlier is not None:
             await asyncio.wait({earlier})
-        await self._with_retries(command)
+        await self._execute(command)
 
     def _has_capacity(self, command: Command) -> bool:
         if isinstance(command, RecordEvent) and self._pending - self._pending_writes >= BACKLOG_MAX:
@@ -229,7 +226,7 @@ class ApiWriter:
 
     async def _outcome(self, command: Command) -> CommandResult:
         try:
-            return await self._with_retries(command)
+            return await self._execute(command)
         except NotFoundError as error:
             return CommandFailed(fault=FailureKind.NOT_FOUND, message=str(error))
         except ConflictError as error:
@@ -239,22 +236,6 @@ class ApiWriter:
         except Exception as bug:  # noqa: BLE001 - the top of a command's task
             log_exception(self._log, type(command).__name__, bug)
             return CommandFailed(fault=FailureKind.OTHER, message="an internal error; see the log")
-
-    async def _with_retries(self, command: Command) -> CommandResult:
-        """Retry after 429, and after 5xx with `Retry-After`; wait at most one request timeout in all."""
-        remaining_s = self._limits.request_s
-        for _ in range(0 if isinstance(command, RecordEvent) else RETRIES_MAX):
-            try:
-                return await self._execute(command)
-            except (ThrottledError, ApiServerError) as error:
-                if isinstance(error, ApiServerError) and error.retry_after_s is None:
-                    raise
-                delay_s = RETRY_AFTER_S if error.retry_after_s is None else error.retry_after_s
-                remaining_s -= delay_s
-                if isinstance(error, EvictionBlockedError) or remaining_s < 0:
-                    raise
-                await asyncio.sleep(delay_s)
-        return await self._execute(command)
 
     async def _execute(self, command: Command) -> CommandResult:
         match command:
@@ -322,7 +303,7 @@ class ApiWriter:
     async def _with_timeout(self, work: Coroutine[object, object, T]) -> T:
         async with self._request_slots:
             try:
-                with SharedTimeout(self._limits.request_s):
+                with SharedTimeout(self._limits.request_s), repeat_writes_while(self.holds_lease):
                     return await work
             except TimeoutError as error:
                 raise ClusterTimeoutError(

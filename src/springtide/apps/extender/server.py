@@ -90,7 +90,7 @@ class ExtenderServer:
             watchdog=watchdog,
             log=log,
         )
-        self.driver.holds_lease = self._elector.is_leader
+        self.driver.holds_lease = self.writer.holds_lease = self._elector.is_leader
         self.registry.register(
             ExtenderStatusCollector(self.driver, self.writer, self.informers, times.clock)
         )

@@ -23,6 +23,7 @@ from springtide.edge.cluster import (
     ObjectRef,
     node_ref,
 )
+from springtide.edge.cluster.leadership import repeat_writes_while
 from springtide.edge.json_log import Log
 from springtide.engine.profiles.commands import (
     ProfileCommand,
@@ -78,7 +79,8 @@ class ProfileApiWriter:
                 return False
             try:
                 async with asyncio.timeout(self._request_timeout_s):
-                    await self._dispatch(command)
+                    with repeat_writes_while(may_write):
+                        await self._dispatch(command)
             except ConflictError:
                 # The object changed; the watch will deliver the update.
                 return False

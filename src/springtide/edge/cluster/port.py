@@ -1,7 +1,8 @@
 """The operations that Springtide performs on a cluster.
 
-Methods raise `ClusterError`. Writes are not retried: the caller decides whether a retry still makes
-sense, and sets preconditions on the `ObjectRef`.
+Methods raise `ClusterError`. A request is repeated only if the server asks for that with `Retry-After`.
+After any other error, the caller decides whether a retry still makes sense, and sets preconditions on
+the `ObjectRef`.
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence

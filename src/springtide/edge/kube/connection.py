@@ -35,6 +35,7 @@ from springtide.edge.kube.http_connection import (
 from springtide.edge.kube.impersonation import Impersonation
 from springtide.edge.kube.kubeconfig import load_kubeconfig
 from springtide.edge.kube.pool import ConnectionPool
+from springtide.edge.kube.retry_after import send_honouring_retry_after
 from springtide.edge.kube.server_clock import ServerClock
 from springtide.edge.kube.transport import JSON, ApiRequest, ApiResponse, Query
 from springtide.edge.machine import MachineWallClock
@@ -129,7 +130,10 @@ class KubeConnection:
         return await self.send(ApiRequest(method="GET", path=path, query=query))
 
     async def send(self, request: ApiRequest) -> ApiResponse:
-        """Return the response, whatever its status. Raises `ClusterError`."""
+        """Return the response of any status, once `Retry-After` is honoured. Raises `ClusterError`."""
+        return await send_honouring_retry_after(self._try, request, write_s_max=self._timeout_s)
+
+    async def _try(self, request: ApiRequest) -> ApiResponse:
         try:
             with SharedTimeout(self._timeout_s) as timeout:
                 credentials = await self._current_credentials()

@@ -1,4 +1,4 @@
-"""GET requests with retries."""
+"""Retries of the GET requests of lists and discovery, after errors without `Retry-After`."""
 
 import asyncio
 from collections.abc import Awaitable, Callable
@@ -13,10 +13,6 @@ from springtide.edge.kube.status_errors import list_error
 from springtide.edge.kube.transport import ApiGet, ApiResponse, Query
 
 TRIES_MAX: Final = 5
-RETRY_AFTER_TRIES_MAX: Final = 11
-"""The tries while the server answers with `Retry-After`, as in client-go."""
-LONG_RETRY_AFTER_S: Final = 60.0
-"""From here on, the caller gets the error instead of a silent wait."""
 WAIT_FIRST_S: Final = 0.5
 WAIT_MAX_S: Final = 30.0
 _OK: Final = 200
@@ -39,15 +35,17 @@ class ApiBackoff(msgspec.Struct, frozen=True, kw_only=True):
 
 async def get_with_retry(get: ApiGet, path: str, query: Query, *, backoff: ApiBackoff) -> bytes:
     """Return the body of a 200 response, retrying transient errors. Raises `ClusterError`."""
-    for tries in range(RETRY_AFTER_TRIES_MAX):
+    for tries in range(TRIES_MAX):
         try:
             return _body(await get(path, query), path)
         except (ThrottledError, ApiServerError, ConnectionLostError) as error:
-            retry_after_s = None if isinstance(error, ConnectionLostError) else error.retry_after_s
-            tries_max = TRIES_MAX if retry_after_s is None else RETRY_AFTER_TRIES_MAX
-            if tries + 1 >= tries_max or (retry_after_s or 0.0) >= LONG_RETRY_AFTER_S:
+            # The transport has already waited for as long as a `Retry-After` is worth.
+            has_waited = (
+                not isinstance(error, ConnectionLostError) and error.retry_after_s is not None
+            )
+            if has_waited or tries + 1 == TRIES_MAX:
                 raise
-            await backoff.wait(tries, retry_after_s)
+            await backoff.wait(tries, None)
     raise AssertionError("the last attempt returns or raises")
 
 

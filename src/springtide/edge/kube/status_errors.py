@@ -24,6 +24,7 @@ from springtide.edge.kube.transport import ApiResponse
 _SERVER_ERRORS: Final = range(500, 600)
 _CONFLICT: Final = 409
 _GONE: Final = 410
+_TOO_MANY_REQUESTS: Final = 429
 _EXISTS: Final = "AlreadyExists"
 _BUDGET: Final = "DisruptionBudget"
 _UID: Final = "metadata.uid"
@@ -100,6 +101,17 @@ def watch_error(status: ApiStatus, path: str) -> ClusterError:
         status,
         _message_suffix(status),
     )
+
+
+def requested_wait_s(response: ApiResponse) -> float | None:
+    """Return after how long the server wants the same request again, or None if it does not."""
+    if response.status != _TOO_MANY_REQUESTS and response.status not in _SERVER_ERRORS:
+        return None
+    status = read_status(response)
+    # A budget's refusal is an answer, and the caller may have other victims to choose from.
+    if _is_budget(status.details):
+        return None
+    return _retry_after_s(response, status)
 
 
 def _conflict(status: ApiStatus, what: str, suffix: str) -> ConflictError:

@@ -7,6 +7,7 @@ import msgspec
 import pytest
 
 from springtide.edge.cluster import ApiServerError, ClusterError, ObjectRef, ThrottledError
+from springtide.edge.cluster.leadership import may_repeat_write
 from springtide.edge.machine import MachineWallClock
 from springtide.engine.extender import DeviceSchedulerSettings, node_lock
 from springtide.wire import yaml
@@ -101,20 +102,23 @@ async def test_a_lock_does_not_expire_during_allocation() -> None:
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize(
-    ("count", "retry_after_s", "error"), [(10, 0.001, ""), (11, 0.001, "later"), (1, 3600, "later")]
-)
-@pytest.mark.parametrize("kind", [ThrottledError, ApiServerError])
-async def test_a_binding_is_retried_as_the_server_asks_within_limits(
-    kind: type[ThrottledError | ApiServerError], count: int, retry_after_s: float, error: str
+@pytest.mark.parametrize(("is_leader", "error"), [(True, ""), (False, "later")])
+async def test_a_throttled_binding_may_be_repeated_only_by_the_leader(
+    *, is_leader: bool, error: str
 ) -> None:
     fake_cluster = FakeCluster()
     fake_cluster.add_node("n1")
     pod = fake_cluster.add_pod("p", gpu=1)
-    cluster = FailingBindings(fake_cluster, *[kind("later", retry_after_s)] * count)
 
-    async with running_extender(cluster) as extender:
+    class Throttled(MemoryCluster):
+        async def bind(self, pod: ObjectRef, node: str) -> None:
+            if not may_repeat_write():
+                raise ThrottledError("later", 1)
+            await super().bind(pod, node)
+
+    async with running_extender(Throttled(fake_cluster.store)) as extender:
         await extender.filter(pod, "n1")
+        extender.server.writer.holds_lease = lambda: is_leader
 
         assert await extender.bind(pod, "n1") == error
 

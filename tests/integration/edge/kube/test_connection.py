@@ -22,6 +22,7 @@ from springtide.edge.cluster import (
     Resumed,
     Synced,
     TypedResource,
+    pod_ref,
     raw,
 )
 from springtide.edge.kube import (
@@ -257,3 +258,16 @@ def test_unchanged_token_is_not_retried(tmp_path: Path) -> None:
 
     assert code == 401
     assert server.count(PATH) == 1
+
+
+def test_a_throttled_write_is_repeated(tmp_path: Path) -> None:
+    async def scenario() -> list[str]:
+        api = KubeApi(ObjectStore())
+        api.store.create(("", "pods"), "t", {"metadata": {"name": "a"}})
+        api.scripted = [("/", ApiReply(status=429, retry_after="0"))] * 2
+        async with connected(api, tmp_path) as connection:
+            timing = InformerTiming(clock=MachineClock(), rng=FirstRng())
+            await KubeCluster(connection, waiting=timing).bind(pod_ref("t", "a"), "n1")
+        return [request.method for request in api.requests]
+
+    assert asyncio.run(scenario()) == ["POST"] * 3

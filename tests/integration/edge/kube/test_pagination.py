@@ -16,7 +16,7 @@ from springtide.edge.cluster.errors import (
     ThrottledError,
 )
 from springtide.edge.kube.pagination import RESTARTS_MAX, list_pages
-from springtide.edge.kube.retry import LONG_RETRY_AFTER_S, TRIES_MAX, ApiBackoff
+from springtide.edge.kube.retry import TRIES_MAX, ApiBackoff
 from springtide.edge.kube.transport import ApiResponse, Query
 from springtide.wire.k8s.api_resources import RESOURCES, ApiResource
 from springtide.wire.k8s.kinds import CLAIM_VERSIONS
@@ -134,9 +134,7 @@ def test_config_maps_are_listed_with_the_hami_label_selector() -> None:
 @pytest.mark.parametrize(
     ("reply", "delay_s"),
     [
-        (status(429, retry_after="7"), 7.0),
         (status(429), 0.25),
-        (status(503, retry_after="1"), 1.0),
         (status(500, "etcdserver: request timed out"), 0.25),
         (msgspec.structs.replace(GONE, aborts=True), 0.25),
     ],
@@ -164,23 +162,10 @@ def test_backoff_doubles_until_the_retry_limit() -> None:
     assert sleep.delays == [0.25, 0.5, 1.0, 2.0]
 
 
-@pytest.mark.parametrize(("retry_after", "count"), [("1", 10), ("32", 1)])
-def test_throttling_is_waited_out_as_in_kubectl(retry_after: str, count: int) -> None:
+def test_a_retry_after_that_the_transport_gave_up_on_is_not_waited_for_again() -> None:
     sleep = RecordedSleep()
     with api_server(pods(1)) as server:
-        server.scripted[PODS] = [status(429, retry_after=retry_after)] * count
-
-        pages = fetch_pages(server, sleep=sleep)
-
-    assert names(pages) == ["pod-0"]
-    assert len(sleep.delays) == count
-    assert min(sleep.delays) >= int(retry_after)
-
-
-def test_excessive_retry_after_fails_without_waiting() -> None:
-    sleep = RecordedSleep()
-    with api_server(pods(1)) as server:
-        server.scripted[PODS] = [status(429, retry_after=str(int(LONG_RETRY_AFTER_S)))]
+        server.scripted[PODS] = [status(429, retry_after="1")]
 
         with pytest.raises(ThrottledError):
             fetch_pages(server, sleep=sleep)

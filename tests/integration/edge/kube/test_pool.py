@@ -96,8 +96,8 @@ async def scripted(tmp_path, *replies, prefix="", timeout_s=10.0, cluster=None):
         (OK.replace(b"Content-", b"Via: a,\r\n b\r\nContent-"), CREATED, 0),
         (b"HTTP/1.1 204 No Content\r\n\r\n", ApiResponse(status=204, body=b""), 0),
         (
-            b"HTTP/1.1 429 Busy\r\nRETRY-AFTER: 7\r\nContent-Length: 0\r\n\r\n",
-            ApiResponse(status=429, body=b"", retry_after="7"),
+            b"HTTP/1.1 429 Busy\r\nRETRY-AFTER: 70\r\nContent-Length: 0\r\n\r\n",
+            ApiResponse(status=429, body=b"", retry_after="70"),
             0,
         ),
         (b"HTTP/1.1 201 Created\r\nConnection: close\r\nContent-Length: 2\r\n\r\n{}", CREATED, 1),
