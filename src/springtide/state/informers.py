@@ -187,6 +187,10 @@ class ClusterInformers:
         """Return whether a watched kind is installed, as far as is known."""
         return not isinstance(self._statuses[resource].error, NotServedError)
 
+    def document(self, resource: ApiResource, key: str) -> bytes | None:
+        """Return an object's JSON as of the last `flush`. Only kinds that change rarely are kept."""
+        return self._documents.get(_section(resource), {}).get((resource, key))
+
     async def run(self) -> Never:
         """Watch until cancelled."""
         async with asyncio.TaskGroup() as group:

@@ -8,7 +8,7 @@ from springtide.model.gang import GANG_SCHEDULER
 from tests.e2e.support.bulk import NODE_GRACE_S
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.guide_peak import CLAIMS, GuidePeak, Supply, nodes_of
-from tests.e2e.support.intercepting_proxy import RequestMatcher, intercepting_proxy
+from tests.e2e.support.intercepting_proxy import RequestMatcher, Throttling, intercepting_proxy
 from tests.e2e.support.npu_cluster import PODS, NpuCluster
 from tests.e2e.support.rbac import grant
 from tests.e2e.support.volcano_cluster import GPU, chart_permissions
@@ -134,6 +134,24 @@ def test_kube_scheduler_splits_the_job_or_leaves_inference_waiting(cluster, supp
             eventually(lambda: str(cluster.pods("chat")), lambda text: "Unschedulable" in text)
             consistently(peak.ranks, before.__eq__, for_s=15)
             assert sorted(map(bool, cluster.nodes_of("chat"))) == [False, True]
+
+
+@pytest.mark.parametrize("supply", WRITES)
+def test_a_gang_starts_at_its_first_attempt_although_every_third_request_is_throttled(
+    cluster, plane, proxy, supply
+):
+    log = plane.processes.log("gang")
+    failures = log.read_text().count("FailedBinding")
+
+    with GuidePeak(cluster, NODES, supply, GANG_SCHEDULER) as peak:
+        proxy.throttling = Throttling(period=3)
+        try:
+            peak.train()
+            peak.wait_for_ranks()
+        finally:
+            proxy.throttling = None
+
+    assert log.read_text().count("FailedBinding") == failures
 
 
 def kill_at_each(cluster, proxy, writes, begin):

@@ -1,4 +1,4 @@
-"""A TLS-terminating proxy that can hold one selected request or its response."""
+"""A TLS-terminating proxy that can hold one selected request or its response, or throttle all."""
 
 import asyncio
 import re
@@ -18,6 +18,23 @@ from tests.support.fakes.list_server import kubeconfig
 INTERCEPT_TIMEOUT_S: Final = 30.0
 CHUNK_BYTES: Final = 64 << 10
 _LENGTH: Final = re.compile(rb"\r\ncontent-length: (\d+)", re.IGNORECASE)
+_TOO_MANY_REQUESTS: Final = (
+    b"HTTP/1.1 429 Too Many Requests\r\nRetry-After: 1\r\nContent-Length: 0\r\n\r\n"
+)
+
+
+class Throttling(msgspec.Struct, kw_only=True):
+    """Delays each request, and refuses one in `period` as API Priority and Fairness does."""
+
+    period: int
+    delay_s: float = 0.0
+    requests: int = 0
+
+    async def refuses(self) -> bool:
+        self.requests += 1
+        is_refused = self.requests % self.period == 0
+        await asyncio.sleep(self.delay_s)
+        return is_refused
 
 
 class RequestMatcher(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,9 +92,10 @@ class InterceptingProxy:
         self._background = background
         self._upstream_port = upstream_port
         self._holds: list[HeldRequest] = []
+        self.throttling: Throttling | None = None
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         plane.authority.issue_cert("127.0.0.1").configure_cert(context)
-        serving = asyncio.start_server(self._serve, "127.0.0.1", 0, ssl=context)
+        serving = asyncio.start_server(self._serve, "127.0.0.1", 0, ssl=context, backlog=1024)
         self._server = background.run(serving)
         self.port = port = int(self._server.sockets[0].getsockname()[1])
         self.kubeconfig = kubeconfig(
@@ -117,6 +135,9 @@ class InterceptingProxy:
                 head = await reader.readuntil(b"\r\n\r\n")
                 length = _LENGTH.search(head)
                 body = await reader.readexactly(int(length[1]) if length else 0)
+                if self.throttling is not None and await self.throttling.refuses():
+                    writer.write(_TOO_MANY_REQUESTS)
+                    continue
                 hold = self._pop_matching_hold(head, body)
                 if hold is not None and hold.matcher.holds_response:
                     held.append(hold)

@@ -127,15 +127,11 @@ class MemoryCluster:
         await self.patch_object(target, _replacing(earlier, fields))
         self.store.applied[target.uid, manager] = fields
 
-    async def list_objects(self, resource, schema, scope=ALL_OBJECTS):
-        key = _group_resource(resource.group, resource.plural)
-        if key not in self.store.objects:
-            raise NotServedError(f"{resource.name} are not served")
-        objects = self.store.list_objects(key)
-        return [msgspec.json.decode(_raw(o), type=schema) for o in objects if _is_in(scope, o)]
-
-    async def set_finalizers(self, target: ObjectRef, finalizers: Sequence[str]) -> None:
-        await self.patch_object(target, {"metadata": {"finalizers": list(finalizers)}})
+    async def set_finalizers(self, target: ObjectRef, finalizers: Sequence[str]) -> str:
+        patch = {"metadata": {"finalizers": list(finalizers), **_identity(target)}}
+        with _translate_errors(target):
+            stored = self.store.merge(_resource_of(target), target.namespace, target.name, patch)
+        return str(stored["metadata"]["resourceVersion"])
 
     async def taint(self, node: ObjectRef, taint: Taint) -> None:
         note_keys(self.server, node, {taint.key: taint.value})
@@ -198,10 +194,10 @@ class MemoryCluster:
         with _translate_errors(body["metadata"]["name"]):
             self.store.create(("", "pods"), namespace, dict(body))
 
-    async def create_claim(self, namespace: str, body: Mapping[str, Any]) -> None:
+    async def create_claim(self, namespace: str, body: Mapping[str, Any]) -> Object:
         claim = {"apiVersion": "resource.k8s.io/v1", "kind": "ResourceClaim", **body}
         with _translate_errors(body["metadata"]["name"]):
-            self.store.create(("resource.k8s.io", "resourceclaims"), namespace, claim)
+            return self.store.create(("resource.k8s.io", "resourceclaims"), namespace, claim)
 
     async def is_allowed(self, verb: str, resource: Any) -> bool:
         return (verb, resource.plural) not in self.missing_permissions

@@ -4,7 +4,7 @@ If a gang no longer fits, its devices are freed at once, and its selected nodes 
 An implicit claim is always deleted, as by kube-scheduler, because its requests depend on the node.
 """
 
-from collections.abc import Container, Iterable
+from collections.abc import Container, Iterable, Iterator
 from typing import Final
 
 from springtide.apps.gang_scheduler.claim_writer import (
@@ -13,8 +13,10 @@ from springtide.apps.gang_scheduler.claim_writer import (
     implicit_claim_key,
 )
 from springtide.apps.gang_scheduler.context import GangContext
+from springtide.base.selectors import any_term_matches
 from springtide.engine.scheduler.dra.pod_claims import claim_keys
 from springtide.engine.scheduler.framework.volume_claims import held_claims
+from springtide.model.gang_job import Job
 from springtide.model.pod import Pod
 from springtide.model.storage import VolumeClaim
 
@@ -68,6 +70,30 @@ class AbandonedClaims:
             if self._overdue(pod) or any(pod.uid in claim.reserved_for for claim in claims):
                 pods.append(pod)
         return pods
+
+    def find_unreserved(self, job: Job) -> Iterator[str]:
+        """Yield the claims of a job without room that nobody uses, but that tie it to some nodes.
+
+        kube-scheduler deallocates them in its PostFilter, so that a lost node blocks no pod.
+        """
+        cache = self._context.informers.cache
+        for task in job.pending:
+            for key in claim_keys(task.pod):
+                claim = cache.objects.device_objects.claims.get(key)
+                if claim is None or claim.reserved_for or claim.has_other_consumers:
+                    continue
+                if claim.allocation is None or claim.allocation.terms is None:
+                    continue
+                terms, nodes = claim.allocation.terms, cache.nodes.values()
+                if not all(any_term_matches(terms, node.labels, name=node.name) for node in nodes):
+                    yield key
+
+    async def deallocate(self, key: str) -> None:
+        """Free the devices of a claim, unless it has been reserved since."""
+        try:
+            await self._writer.deallocate_claim(key)
+        except PreBindError as error:
+            self._context.report_error("release", error)
 
     async def release(self, pod: Pod) -> None:
         """Release a pod's claims, unless it has been planned or bound since."""

@@ -1,7 +1,7 @@
 """The API writes that bind volumes and allocate resource claims, and those that undo them.
 
-Each update follows a read and has its version as a precondition. Each can be repeated, so a new
-leader continues wherever the last one stopped. It deletes the implicit claims instead, and begins anew.
+Each update has the version of the last read or write as a precondition. Each can be repeated, so a
+new leader continues wherever the last one stopped. It deletes the implicit claims instead, and begins anew.
 """
 
 import uuid
@@ -15,7 +15,14 @@ import msgspec
 
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.base.errors import SpringtideError
-from springtide.edge.cluster import PODS, ConflictError, NotFoundError, ObjectRef, TypedResource
+from springtide.edge.cluster import (
+    PODS,
+    AlreadyExistsError,
+    ConflictError,
+    NotFoundError,
+    ObjectRef,
+    TypedResource,
+)
 from springtide.edge.cluster.kinds import DEVICE_CLASSES, RESOURCE_CLAIMS, VOLUME_CLAIMS, VOLUMES
 from springtide.engine.scheduler.dra.extended_resources import RequestUse
 from springtide.model.pod import Pod
@@ -99,9 +106,14 @@ class ClaimWriter:
         pods: Collection[Pod],
         *,
         may_allocate: bool,
-    ) -> None:
-        """Allocate the planned devices unless the claim has them, and reserve it for the pods."""
-        classes: dict[str, Json] = {}
+        stored: Json | None = None,
+    ) -> bool:
+        """Allocate the planned devices unless the claim has them, and reserve it for the pods.
+
+        Return whether the devices are ready, or else have binding conditions to wait for.
+        `stored` saves the first read.
+        """
+        is_ready = False
 
         def protect(stored: Json) -> list[str] | None:
             metadata = stored["metadata"]
@@ -113,6 +125,7 @@ class ClaimWriter:
             return [*finalizers, CLAIM_FINALIZER]
 
         def reserve(stored: Json) -> Json | None:
+            nonlocal is_ready
             status = stored.get("status", {})
             consumers = status.get("reservedFor", [])
             uids = {entry["uid"] for entry in consumers}
@@ -121,19 +134,16 @@ class ClaimWriter:
             if protect(stored) or not (may_allocate or status.get("allocation")):
                 raise PreBindError(f"resource claim {claim.name} was deallocated")
             if not status.get("allocation"):
-                patch["allocation"] = self._allocation(stored, allocation, classes)
+                patch["allocation"] = self._allocation(stored, allocation)
             elif not _has_devices(stored, allocation):
                 raise PreBindError(f"resource claim {claim.name} was allocated other devices")
+            is_ready, _ = patches.binding_state({"status": {**status, **patch}})
             return patch if added else None
 
         # The finalizer comes first: it makes the claim controller free the devices after the pods.
-        stored = await self._update(
-            RESOURCE_CLAIMS, claim.key, protect, self._cluster.set_finalizers
-        )
-        for request in patches.chosen_requests(stored, allocation).values() if may_allocate else ():
-            if (name := request["deviceClassName"]) not in classes:
-                classes[name] = await self.read(DEVICE_CLASSES, name)
-        await self._update(RESOURCE_CLAIMS, claim.key, reserve, self._cluster.patch_status)
+        stored = await self._update_finalizers(claim.key, protect, stored)
+        await self._update(RESOURCE_CLAIMS, claim.key, reserve, self._cluster.patch_status, stored)
+        return is_ready
 
     async def release_claim(self, key: str, uids: Container[str]) -> None:
         """Remove pods from a claim's consumers, and free its devices if they were the last."""
@@ -146,26 +156,37 @@ class ClaimWriter:
             # Without the finalizer, it was not a scheduler that allocated the claim.
             if others or CLAIM_FINALIZER not in stored["metadata"].get("finalizers", ()):
                 return {"reservedFor": others}
-            return {"reservedFor": None, "allocation": None}
+            return patches.DEALLOCATION
 
-        def unprotect(stored: Json) -> list[str] | None:
-            finalizers = stored["metadata"].get("finalizers", [])
-            if CLAIM_FINALIZER not in finalizers or stored.get("status", {}).get("allocation"):
+        await self._free(key, release)
+
+    async def deallocate_claim(self, key: str) -> None:
+        """Free the devices of a claim, unless it has a consumer."""
+
+        def deallocate(stored: Json) -> Json | None:
+            status = stored.get("status", {})
+            if status.get("reservedFor") or not status.get("allocation"):
                 return None
-            return [name for name in finalizers if name != CLAIM_FINALIZER]
+            return patches.DEALLOCATION
 
-        with suppress(NotFoundError):
-            await self._update(RESOURCE_CLAIMS, key, release, self._cluster.patch_status)
-            await self._update(RESOURCE_CLAIMS, key, unprotect, self._cluster.set_finalizers)
+        await self._free(key, deallocate)
 
-    async def create_implicit_claim(
-        self, pod: Pod, requests: Iterable[ExactRequest]
-    ) -> ResourceClaim:
-        """Create the claim for a pod's extended resources."""
+    async def reserve_implicit_claim(
+        self, pod: Pod, requests: Iterable[ExactRequest], allocation: ClaimAllocation
+    ) -> bool:
+        """Create the claim for a pod's extended resources, and go on as `reserve_claim` does."""
         self._check_leader()
-        await self._cluster.create_claim(pod.namespace, patches.implicit_claim(pod, requests))
-        metadata = (await self.read(RESOURCE_CLAIMS, implicit_claim_key(pod)))["metadata"]
-        return ResourceClaim(namespace=pod.namespace, name=metadata["name"], uid=metadata["uid"])
+        body = patches.implicit_claim(pod, requests)
+        try:
+            stored = await self._cluster.create_claim(pod.namespace, body)
+        except AlreadyExistsError:
+            # An earlier try may have created it, or else a plan for another node.
+            stored = await self.read(RESOURCE_CLAIMS, implicit_claim_key(pod))
+            if not patches.has_spec_of(stored, body):
+                raise
+        metadata = stored["metadata"]
+        claim = ResourceClaim(namespace=pod.namespace, name=metadata["name"], uid=metadata["uid"])
+        return await self.reserve_claim(claim, allocation, [pod], may_allocate=True, stored=stored)
 
     async def announce_implicit_claim(self, pod: Pod, uses: Iterable[RequestUse]) -> None:
         """Name the claim in the pod's status. Kubernetes lets nobody remove that again."""
@@ -186,9 +207,27 @@ class ClaimWriter:
         if not self._context.is_leader():
             raise PreBindError("this replica is no longer the leader")
 
-    def _allocation(
-        self, claim: Json, allocation: ClaimAllocation, classes: dict[str, Json]
-    ) -> Json:
+    async def _free(self, key: str, change: Callable[[Json], Json | None]) -> None:
+        """Change a claim's status, and remove the finalizer if that leaves no allocation."""
+
+        def unprotect(stored: Json) -> list[str] | None:
+            finalizers = stored["metadata"].get("finalizers", [])
+            if CLAIM_FINALIZER not in finalizers or stored.get("status", {}).get("allocation"):
+                return None
+            return [name for name in finalizers if name != CLAIM_FINALIZER]
+
+        with suppress(NotFoundError):
+            await self._update(RESOURCE_CLAIMS, key, change, self._cluster.patch_status)
+            await self._update_finalizers(key, unprotect)
+
+    def _allocation(self, claim: Json, allocation: ClaimAllocation) -> Json:
+        classes = {}
+        for request in patches.chosen_requests(claim, allocation).values():
+            name = request["deviceClassName"]
+            document = self._context.informers.document(DEVICE_CLASSES, name)
+            if document is None:
+                raise PreBindError(f"device class {name} was deleted")
+            classes[name] = msgspec.json.decode(document)
         now = datetime.fromtimestamp(self._context.wall_clock.unix_s(), UTC)
         return patches.allocation_result(
             claim,
@@ -199,17 +238,35 @@ class ClaimWriter:
             new_id=lambda: str(uuid.uuid4()),
         )
 
+    async def _update_finalizers(
+        self, key: str, change: Callable[[Json], list[str] | None], stored: Json | None = None
+    ) -> Json:
+        """Give a claim the finalizers that `change` returns; return the claim as it is then."""
+        written: dict[str, object] = {}
+
+        async def write(target: ObjectRef, finalizers: list[str]) -> None:
+            version = await self._cluster.set_finalizers(target, finalizers)
+            written.update(finalizers=finalizers, resourceVersion=version)
+
+        before = await self._update(RESOURCE_CLAIMS, key, change, write, stored)
+        return {**before, "metadata": {**before["metadata"], **written}}
+
     async def _update(
         self,
         resource: ApiResource,
         key: str,
         change: Callable[[Json], PatchT | None],
         write: Callable[[ObjectRef, PatchT], Awaitable[object]],
+        stored: Json | None = None,
     ) -> Json:
-        """Apply the patch that `change` makes of the current object; return that object."""
+        """Apply the patch that `change` makes of the current object; return that object.
+
+        The object is read unless it is `stored`, and again after each conflict.
+        """
         namespace, _, name = key.rpartition("/")
         for _ in range(CONFLICTS_MAX):
-            stored = await self.read(resource, key)
+            if stored is None:
+                stored = await self.read(resource, key)
             if (patch := change(stored)) is None:
                 return stored
             self._check_leader()
@@ -218,6 +275,7 @@ class ClaimWriter:
             with suppress(ConflictError):
                 await write(target, patch)
                 return stored
+            stored = None
         raise PreBindError(f"{resource.kind} {key} keeps changing")
 
 

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.apps.gang_scheduler.state_store import MESSAGE_CHARS_MAX
 from springtide.base.timestamps import format_timestamp
-from springtide.edge.cluster import NotFoundError, NotServedError, ObjectRef, TypedResource
+from springtide.edge.cluster import NotFoundError, ObjectRef, TypedResource
 from springtide.model.gang import GangApi, PodGroup
 from springtide.model.gang_job import NODE_SHORTAGES, Job, Waiting, WaitReason
 from springtide.model.pod import UNSCHEDULABLE, Pod
@@ -76,23 +76,19 @@ async def write_pod_status(
 
 
 async def write_group_status(context: GangContext, group: PodGroup, status: Status) -> None:
-    """Update a PodGroup through the first API version that serves it."""
-    for version in _GROUPS[group.api].versions:
-        resource = replace(_GROUPS[group.api], versions=(version,))
-        target = ObjectRef(
-            resource=resource, namespace=group.namespace, name=group.name, uid=group.uid
-        )
-        if await _update(context, target, status):
-            return
+    """Update the status of a PodGroup, if it still exists."""
+    target = ObjectRef(
+        resource=_GROUPS[group.api], namespace=group.namespace, name=group.name, uid=group.uid
+    )
+    await _update(context, target, status)
 
 
-async def _update(context: GangContext, target: ObjectRef, status: Status) -> bool:
-    """Return whether the object was found."""
+async def _update(context: GangContext, target: ObjectRef, status: Status) -> None:
     kind = TypedResource[Any](target.resource, msgspec.json.decode)
     try:
         current = await context.cluster.read(kind, target.name, namespace=target.namespace)
-    except (NotFoundError, NotServedError):
-        return False
+    except NotFoundError:
+        return
     old = current.get("status") or {}
     conditions = {condition.get("type"): condition for condition in old.get("conditions") or ()}
     is_final = conditions.get(_INITIALLY_SCHEDULED, {}).get("status") == "True"
@@ -101,7 +97,7 @@ async def _update(context: GangContext, target: ObjectRef, status: Status) -> bo
         or current["metadata"]["uid"] != target.uid
         or current.get("spec", {}).get("nodeName")
     ):
-        return True
+        return
     for condition in status.get("conditions", ()):
         before = conditions.get(condition["type"], {})
         if before.get("status") != condition["status"]:
@@ -115,7 +111,6 @@ async def _update(context: GangContext, target: ObjectRef, status: Status) -> bo
             await context.cluster.patch_inline_status(target, status)
         else:
             await context.cluster.patch_status(target, status)
-    return True
 
 
 def _condition(kind: str, reason: str, message: str, *, is_true: bool) -> dict[str, str]:

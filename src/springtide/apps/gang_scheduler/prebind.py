@@ -9,10 +9,12 @@ After a failure, the job is planned for a minute without the node that failed.
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from functools import partial
 from typing import Final
 
 import msgspec
 
+from springtide.apps.gang_scheduler.claim_requests import ClaimRequests, Step
 from springtide.apps.gang_scheduler.claim_writer import (
     ClaimWriter,
     PreBindError,
@@ -54,6 +56,13 @@ class _ImplicitClaim(msgspec.Struct, frozen=True):
     classes: Mapping[str, DeviceClass]
 
 
+class _WrittenClaim(msgspec.Struct, frozen=True):
+    """The devices that a claim has been given, and the node of its first pod."""
+
+    allocation: ClaimAllocation
+    node: str
+
+
 class PreBind:
     """The claims of pods that start together. Create it while the cache is as the cycle saw it.
 
@@ -63,19 +72,23 @@ class PreBind:
     def __init__(
         self,
         context: GangContext,
+        requests: ClaimRequests,
         assignments: Sequence[Assignment],
         is_current: Callable[[], bool],
     ) -> None:
         self._cache = context.informers.cache
         self._timeout_s = context.settings.config.bind_timeout_s
         self._writer = ClaimWriter(context)
+        self._requests = requests
         self._assignments = assignments
         self._is_current = is_current
         self._volumes: dict[str, _PlannedVolume] = {}
         self._devices: list[tuple[Assignment, list[tuple[ResolvedClaim, ClaimAllocation]]]] = []
         self._implicit: list[_ImplicitClaim] = []
-        self._created: list[Pod] = []
+        self._created: dict[str, Pod] = {}
         self._reserved: dict[str, list[Assignment]] = defaultdict(list)
+        self._written: dict[str, _WrittenClaim] = {}
+        self._not_ready: set[str] = set()  # The keys of claims whose binding conditions are open.
         self._awaited = ("the pods' claims", "")
         self._cordoned = {a.node for a in assignments if self._cache.nodes[a.node].is_unschedulable}
         objects = self._cache.objects
@@ -100,16 +113,13 @@ class PreBind:
         try:
             async with asyncio.timeout(self._timeout_s or None):
                 # 1. Devices come first, because they can be given back and a bound volume cannot.
-                allocations = await self._reserve_devices()
-                allocations |= await self._create_implicit_claims()
+                await self._requests.run(await self._device_steps())
                 # 2. Start all volumes before waiting for any, so that they are made in parallel.
-                for planned in self._volumes.values():
-                    if planned.volume:
-                        await self._writer.reserve_volume(planned.volume, planned.claim)
-                    else:
-                        await self._writer.select_node(planned.claim, planned.nodes[0])
-                for key, allocation in allocations.items():
-                    await self._wait_for_devices(key, allocation)
+                volumes = self._volumes.values()
+                await self._requests.run(partial(self._start_volume, item) for item in volumes)
+                await self._wait_for_binding_conditions()
+                for key in self._written:
+                    await self._wait_for_cached_claim(key)
                 for planned in self._volumes.values():
                     await self._wait_for_volume(planned)
         except TimeoutError:
@@ -123,25 +133,25 @@ class PreBind:
             if not now.is_ready or (now.is_unschedulable and item.node not in self._cordoned):
                 raise PreBindError(f"node {item.node} was cordoned or is not ready")
         # 4. The pods' status comes last, because it cannot be undone.
-        for implicit in self._implicit:
-            pod = implicit.assignment.task.pod
-            await self._writer.announce_implicit_claim(
-                pod, request_uses(pod.spec, implicit.classes)
-            )
+        await self._requests.run(partial(self._announce, item) for item in self._implicit)
 
     async def roll_back(self) -> None:
-        """Undo what can be undone. Raises as `run` does, and can be repeated."""
+        """Undo what can be undone, within a time limit."""
+        steps: list[Step] = []
         for key, users in self._reserved.items():
-            await self._writer.release_claim(key, {item.task.pod.uid for item in users})
-        for pod in self._created:
-            await self._writer.delete_implicit_claim(pod)
+            uids = {item.task.pod.uid for item in users}
+            steps.append(partial(self._writer.release_claim, key, uids))
+        for pod in self._created.values():
+            steps.append(partial(self._writer.delete_implicit_claim, pod))
         for planned in self._volumes.values():
             if planned.volume:
-                await self._writer.release_volume(planned.volume, planned.claim)
+                steps.append(partial(self._writer.release_volume, planned.volume, planned.claim))
             else:
-                await self._writer.select_node(planned.claim, None)
+                steps.append(partial(self._writer.select_node, planned.claim, None))
+        await self._requests.undo(steps)
 
-    async def _reserve_devices(self) -> dict[str, ClaimAllocation]:
+    async def _device_steps(self) -> list[Step]:
+        """Return a step for each claim, once the pods' own claims exist."""
         planned: dict[str, tuple[ResolvedClaim, ClaimAllocation]] = {}
         for item, claims in self._devices:
             keys = await self._claim_keys(item.task.pod, [claim for claim, _ in claims])
@@ -149,27 +159,42 @@ class PreBind:
                 planned[key] = entry
                 if item not in self._reserved[key][-1:]:
                     self._reserved[key].append(item)
-        for key, (resolved, allocation) in planned.items():
-            if (claim := self._cache.objects.device_objects.claims.get(key)) is None:
-                raise PreBindError(f"resource claim {key} was deleted")
-            pods = [item.task.pod for item in self._reserved[key]]
-            is_new = resolved.allocation is None
-            await self._writer.reserve_claim(claim, allocation, pods, may_allocate=is_new)
-        return {key: allocation for key, (_, allocation) in planned.items()}
+        self._awaited = "the pods' claims", ""
+        steps: list[Step] = [partial(self._reserve, key, *entry) for key, entry in planned.items()]
+        steps += [partial(self._reserve_implicit, implicit) for implicit in self._implicit]
+        return steps
 
-    async def _create_implicit_claims(self) -> dict[str, ClaimAllocation]:
-        allocations = {}
-        for implicit in self._implicit:
-            item, pod = implicit.assignment, implicit.assignment.task.pod
-            self._created.append(pod)  # First, because a write that fails may have taken effect.
-            requests = extended_requests(pod.spec, implicit.classes)
-            claim = await self._writer.create_implicit_claim(pod, requests)
-            allocations[claim.key] = item.holding.device_claims[-1].allocation
-            self._reserved[claim.key].append(item)
-            await self._writer.reserve_claim(
-                claim, allocations[claim.key], [pod], may_allocate=True
-            )
-        return allocations
+    async def _reserve(
+        self, key: str, resolved: ResolvedClaim, allocation: ClaimAllocation
+    ) -> None:
+        claim = self._cache.objects.device_objects.claims.get(key)
+        if claim is None:
+            raise PreBindError(f"resource claim {key} was deleted")
+        users = self._reserved[key]
+        pods = [item.task.pod for item in users]
+        is_new = resolved.allocation is None
+        if not await self._writer.reserve_claim(claim, allocation, pods, may_allocate=is_new):
+            self._not_ready.add(key)
+        self._written[key] = _WrittenClaim(allocation, users[0].node)
+
+    async def _reserve_implicit(self, implicit: _ImplicitClaim) -> None:
+        item, pod = implicit.assignment, implicit.assignment.task.pod
+        key, allocation = implicit_claim_key(pod), item.holding.device_claims[-1].allocation
+        self._created[key] = pod  # First, because a write that fails may have taken effect.
+        requests = extended_requests(pod.spec, implicit.classes)
+        if not await self._writer.reserve_implicit_claim(pod, requests, allocation):
+            self._not_ready.add(key)
+        self._written[key] = _WrittenClaim(allocation, item.node)
+
+    async def _start_volume(self, planned: _PlannedVolume) -> None:
+        if planned.volume:
+            await self._writer.reserve_volume(planned.volume, planned.claim)
+        else:
+            await self._writer.select_node(planned.claim, planned.nodes[0])
+
+    async def _announce(self, implicit: _ImplicitClaim) -> None:
+        pod = implicit.assignment.task.pod
+        await self._writer.announce_implicit_claim(pod, request_uses(pod.spec, implicit.classes))
 
     async def _claim_keys(self, pod: Pod, planned: Sequence[ResolvedClaim]) -> list[str]:
         """Wait until a pod's claims exist: a cycle plans with templates in their place."""
@@ -185,23 +210,46 @@ class PreBind:
             raise PreBindError(f"the resource claims of pod {pod.name} differ from their templates")
         return keys
 
-    async def _wait_for_devices(self, key: str, allocation: ClaimAllocation) -> None:
-        node = self._reserved[key][0].node
-        self._awaited = f"the devices of resource claim {key}", node
-        while True:
-            is_ready, failure = binding_state(await self._writer.read(RESOURCE_CLAIMS, key))
-            if failure:
-                raise PreBindError(f"resource claim {key} failed: {failure}", node)
-            if is_ready:
-                break
+    async def _wait_for_binding_conditions(self) -> None:
+        while self._not_ready:
+            first = min(self._not_ready)
+            self._awaited = f"the devices of resource claim {first}", self._written[first].node
             await self._pause(API_POLL_S)
-        planned = [device.device for device in allocation.devices]
+            keys = sorted(self._not_ready)
+            await self._requests.run(partial(self._check_devices, key) for key in keys)
+
+    async def _wait_for_cached_claim(self, key: str) -> None:
+        written, waited_s = self._written[key], 0.0
+        self._awaited = f"the devices of resource claim {key}", written.node
+        planned = [device.device for device in written.allocation.devices]
         while True:
             claim = self._cache.objects.device_objects.claims.get(key)
             cached = claim and claim.allocation
             if cached and [device.device for device in cached.devices] == planned:
                 return
             await self._pause()
+            waited_s += CACHE_POLL_S
+            if waited_s >= API_POLL_S:
+                # The cache never shows an allocation that someone has removed at once.
+                waited_s = 0.0
+                await self._requests.run([partial(self._check_devices, key)])
+
+    async def _check_devices(self, key: str) -> None:
+        stored = await self._writer.read(RESOURCE_CLAIMS, key)
+        if not stored.get("status", {}).get("allocation"):
+            raise PreBindError(f"resource claim {key} was deallocated")
+        is_ready, failure = binding_state(stored)
+        if failure:
+            raise PreBindError(f"resource claim {key} failed: {failure}", self._written[key].node)
+        if is_ready:
+            self._not_ready.discard(key)
+
+    async def _check_provisioning(self, planned: _PlannedVolume) -> None:
+        # A provisioner asks for another node by removing the annotation.
+        key = planned.claim.key
+        stored = await self._writer.read(VOLUME_CLAIMS, key)
+        if selected_node(stored) is None and not stored["spec"].get("volumeName"):
+            raise PreBindError(f"provisioning failed for claim {key}", planned.nodes[0])
 
     async def _wait_for_volume(self, planned: _PlannedVolume) -> None:
         key, waited_s = planned.claim.key, 0.0
@@ -216,10 +264,8 @@ class PreBind:
             await self._pause()
             waited_s += CACHE_POLL_S
             if not planned.volume and waited_s >= API_POLL_S:
-                # A provisioner asks for another node by removing the annotation.
-                waited_s, stored = 0.0, await self._writer.read(VOLUME_CLAIMS, key)
-                if selected_node(stored) is None and not stored["spec"].get("volumeName"):
-                    raise PreBindError(f"provisioning failed for claim {key}", planned.nodes[0])
+                waited_s = 0.0
+                await self._requests.run([partial(self._check_provisioning, planned)])
         self._check_pods()
         for node in planned.nodes if volume.node_terms is not None else ():
             if not any_term_matches(

@@ -10,9 +10,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps.gang_scheduler import conditions
+from springtide.apps.gang_scheduler import conditions, unserved_claims
 from springtide.apps.gang_scheduler.abandoned_claims import AbandonedClaims
 from springtide.apps.gang_scheduler.backed_pods import BackedPods
+from springtide.apps.gang_scheduler.claim_requests import ClaimRequests
 from springtide.apps.gang_scheduler.claim_writer import PreBindError
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.apps.gang_scheduler.controller import PERIOD_S, RETRY_S, GangController
@@ -30,7 +31,7 @@ from springtide.edge.cluster import (
 from springtide.edge.cluster.kinds import VOLCANO_QUEUES
 from springtide.engine.gang_scheduler.allocate import missing_pods
 from springtide.model.gang import PodGroup
-from springtide.model.gang_job import DEFAULT_QUEUE, Job
+from springtide.model.gang_job import DEFAULT_QUEUE, NODE_SHORTAGES, Job
 from springtide.model.pod import Pod
 from springtide.model.queue import ROOT_QUEUE
 from springtide.state.cluster_state import ClusterState
@@ -56,6 +57,7 @@ class StandaloneController(GangController):
         self._writing: set[str] = set()  # The uids of the pods whose claims are being written.
         self._abandoned = AbandonedClaims(context, self.unconfirmed, self._writing)
         self._backed = BackedPods(context)
+        self._claim_requests = ClaimRequests(context)
         self._preparing: dict[str, asyncio.Future[bool]] = {}
         self._avoided: dict[tuple[str, str], tuple[str, float]] = {}
         self._denied: set[str] = set()
@@ -105,6 +107,8 @@ class StandaloneController(GangController):
         if not self.unconfirmed:
             self._node_locks.clear()
         self._reports.update()
+        for pod in unserved_claims.find_untold(self.context):
+            self.start("pod_status", pod.uid, partial(self._tell_unserved, pod))
         self._report_groups()
         if self.context.settings.enqueues:
             self._create_queues()
@@ -136,7 +140,8 @@ class StandaloneController(GangController):
         ready: list[PlannedBind] = []
         for batch in [binds] if job.minimum > 1 else [[bind] for bind in binds]:
             assignments = [bind.assignment for bind in batch]
-            claims = PreBind(self.context, assignments, partial(self._is_planned, batch))
+            is_current = partial(self._is_planned, batch)
+            claims = PreBind(self.context, self._claim_requests, assignments, is_current)
             if earlier is None and not claims.is_needed:
                 ready += batch
                 continue
@@ -195,16 +200,9 @@ class StandaloneController(GangController):
         else:
             return True
         # The pods keep their places until this is done: a failed write may have taken effect.
-        while True:
-            try:
-                await claims.roll_back()
-                is_done = True
-            except (PreBindError, ClusterError) as error:
-                self.context.report_error("release", error)
-                is_done = isinstance(error, ForbiddenError | InvalidObjectError)
-            await asyncio.sleep(RETRY_S)
-            if is_done:
-                return False
+        await claims.roll_back()
+        await asyncio.sleep(RETRY_S)
+        return False
 
     def _avoid(self, job: Job, node: str, reason: str) -> None:
         self._avoided[job.key, node] = reason, self.context.clock.monotonic_s() + AVOID_S
@@ -228,10 +226,16 @@ class StandaloneController(GangController):
         waiting = (task.pod for key in self.decisions.result.waiting for task in jobs[key].pending)
         for pod in self._abandoned.find(waiting):
             self.start("release", pod.uid, partial(self._release, pod))
+        for key, why in self.decisions.result.waiting.items():
+            if why.reason in NODE_SHORTAGES:
+                for claim_key in self._abandoned.find_unreserved(jobs[key]):
+                    self.start("release", claim_key, partial(self._deallocate, claim_key))
 
     async def _release(self, pod: Pod) -> None:
-        async with self._status_requests:
-            await self._abandoned.release(pod)
+        await self._claim_requests.run([partial(self._abandoned.release, pod)])
+
+    async def _deallocate(self, claim_key: str) -> None:
+        await self._claim_requests.run([partial(self._abandoned.deallocate, claim_key)])
 
     async def _bind(self, job: Job, bind: PlannedBind) -> None:
         """Repeat the same Binding for as long as an earlier attempt may have succeeded."""
@@ -267,6 +271,10 @@ class StandaloneController(GangController):
             pod = ref_of(assignment.task.pod)
             await self.context.cluster.bind(pod, assignment.node, annotations=annotations)
         return True
+
+    async def _tell_unserved(self, pod: Pod) -> None:
+        async with self._status_requests:
+            await unserved_claims.tell(self.context, pod)
 
     def _report_groups(self) -> None:
         desired: dict[str, tuple[PodGroup, conditions.Status]] = {}

@@ -2,7 +2,7 @@
 
 Methods raise `ClusterError`. A request is repeated only if the server asks for that with `Retry-After`.
 After any other error, the caller decides whether a retry still makes sense, and sets preconditions on
-the `ObjectRef`.
+the `ObjectRef`. Of a resource's versions, a request uses the first that the server serves.
 """
 
 from collections.abc import Awaitable, Callable, Mapping, Sequence
@@ -133,8 +133,8 @@ class SchedulerCluster(Cluster, Protocol):
         """Create a pod. Raises `AlreadyExistsError`."""
         ...
 
-    async def create_claim(self, namespace: str, body: Mapping[str, Any]) -> None:
-        """Create a ResourceClaim. Raises `AlreadyExistsError`."""
+    async def create_claim(self, namespace: str, body: Mapping[str, Any]) -> Mapping[str, Any]:
+        """Create a ResourceClaim that is written for v1, and return it as served. Raises `AlreadyExistsError`."""
         ...
 
     async def is_allowed(self, verb: str, resource: ApiResource) -> bool:
@@ -156,12 +156,6 @@ class SchedulerCluster(Cluster, Protocol):
         """
         ...
 
-    async def list_objects(
-        self, resource: ApiResource, schema: type[T], scope: WatchScope = ALL_OBJECTS
-    ) -> list[T]:
-        """List objects. Unlike an informer's cache, the result includes every earlier write."""
-        ...
-
-    async def set_finalizers(self, target: ObjectRef, finalizers: Sequence[str]) -> None:
-        """Replace the finalizers of an object of a built-in kind. `target` must have a version."""
+    async def set_finalizers(self, target: ObjectRef, finalizers: Sequence[str]) -> str:
+        """Replace a built-in object's finalizers, and return its new version. `target` needs one."""
         ...

@@ -22,6 +22,7 @@ from springtide.edge.cluster.errors import (
 from springtide.edge.kube.transport import ApiResponse
 
 _SERVER_ERRORS: Final = range(500, 600)
+_NOT_FOUND: Final = 404
 _CONFLICT: Final = 409
 _GONE: Final = 410
 _TOO_MANY_REQUESTS: Final = 429
@@ -36,6 +37,7 @@ class _Cause(msgspec.Struct, frozen=True):
 
 
 class _Details(msgspec.Struct, frozen=True, rename="camel"):
+    name: str = ""
     causes: tuple[_Cause, ...] = ()
     retry_after_seconds: int = 0
 
@@ -101,6 +103,14 @@ def watch_error(status: ApiStatus, path: str) -> ClusterError:
         status,
         _message_suffix(status),
     )
+
+
+def is_unknown_path(response: ApiResponse) -> bool:
+    """Return whether the response is a 404 that names no missing object."""
+    if response.status != _NOT_FOUND:
+        return False
+    details = read_status(response).details
+    return details is None or not details.name
 
 
 def requested_wait_s(response: ApiResponse) -> float | None:

@@ -18,7 +18,7 @@ from springtide.model.resource_claims import (
     DraObjects,
     ExactRequest,
 )
-from springtide.model.resource_slices import SliceDevice
+from springtide.model.resource_slices import ResourceSlice, SliceDevice
 from springtide.model.storage import AVAILABLE, VolumeClaim
 from springtide.wire.k8s.dra import PODS
 from springtide.wire.k8s.storage import SELECTED_NODE
@@ -27,6 +27,8 @@ Json = Mapping[str, Any]
 
 BOUND_BY_CONTROLLER: Final = "pv.kubernetes.io/bound-by-controller"
 CLAIM_FINALIZER: Final = "resource.kubernetes.io/delete-protection"
+DEALLOCATION: Final[Json] = {"reservedFor": None, "allocation": None, "devices": None}
+"""The patch of a ResourceClaim's status that frees its devices."""
 _IMPLICIT_ANNOTATION: Final = "resource.kubernetes.io/extended-resource-claim"
 _NAME_PREFIX_MAX: Final = 200
 
@@ -107,6 +109,24 @@ def implicit_claim(pod: Pod, requests: Iterable[ExactRequest]) -> Json:
     return {"metadata": metadata, "spec": {"devices": {"requests": entries}}}
 
 
+def claim_in_version(claim: Json, version: str) -> Json:
+    """Convert a new ResourceClaim from v1. Only v1beta1 differs: it has `exactly` inline."""
+    if version != "v1beta1":
+        return claim
+    requests = []
+    for request in claim["spec"]["devices"]["requests"]:
+        others = {key: value for key, value in request.items() if key != "exactly"}
+        requests.append(others | request.get("exactly", {}))
+    devices = {**claim["spec"]["devices"], "requests": requests}
+    return {**claim, "spec": {**claim["spec"], "devices": devices}}
+
+
+def has_spec_of(stored: Json, claim: Json) -> bool:
+    """Return whether a stored ResourceClaim asks for the same as a new one."""
+    version = stored["apiVersion"].rpartition("/")[2]
+    return bool(stored["spec"] == claim_in_version(claim, version)["spec"])
+
+
 def implicit_claim_status(pod: Pod, uses: Iterable[tuple[str, str, ClaimDeviceRequest]]) -> Json:
     """Return the patch of a pod's status that tells the kubelet which container gets which devices."""
     mappings = [
@@ -121,7 +141,7 @@ def chosen_requests(claim: Json, allocation: ClaimAllocation) -> dict[str, Json]
     """Return the claim's requests that got devices, by `request` or `request/alternative`."""
     requests = {}
     for request in claim["spec"].get("devices", {}).get("requests", ()):
-        requests[request["name"]] = request.get("exactly")
+        requests[request["name"]] = request.get("exactly", request)  # Inline in v1beta1.
         for alternative in request.get("firstAvailable", ()):
             requests[f"{request['name']}/{alternative['name']}"] = alternative
     return {device.request: requests[device.request] for device in allocation.devices}
@@ -138,6 +158,8 @@ def allocation_result(
 ) -> Json:
     """Return `status.allocation`. `classes` are the DeviceClasses of the chosen requests."""
     requests = chosen_requests(claim, allocation)
+    pools = {device.pool for device in allocation.devices}
+    slices = [part for part in objects.slices.values() if part.pool in pools]
     results = [
         _without_empty(
             request=device.request,
@@ -152,7 +174,7 @@ def allocation_result(
             bindingFailureConditions=list(published.binding_failure_conditions),
         )
         for device in allocation.devices
-        for published in (_published(device, objects),)
+        for published in (_published(device, slices),)
     ]
     terms = [_node_term(term) for term in allocation.terms or ()]
     return {
@@ -210,11 +232,11 @@ def _config(
             yield entry(config, "FromClaim", names)
 
 
-def _published(device: ClaimedDevice, objects: DraObjects) -> SliceDevice:
+def _published(device: ClaimedDevice, slices: Iterable[ResourceSlice]) -> SliceDevice:
     """Return a device as the newest generation of its pool describes it."""
     matches = [
         (part.generation, published)
-        for part in objects.slices.values()
+        for part in slices
         if (part.driver, part.pool) == (device.driver, device.pool)
         for published in part.devices
         if published.name == device.device

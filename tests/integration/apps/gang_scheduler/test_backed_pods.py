@@ -14,7 +14,7 @@ from tests.support.harness.gang_service import RESOURCES, LiveGangs
 pytestmark = pytest.mark.virtual_time
 UNBOUND = {"g-0": None, "g-1": None}
 BOUND = {"g-0": "a", "g-1": "b"}
-WRITES = ("create_claim", "patch_status", "patch_object")
+WRITES = ("create_claim", "patch_status", "set_finalizers")
 
 
 def gang(nodes="ab", **spec):
@@ -103,10 +103,11 @@ async def test_no_claim_is_left_after_a_write_whose_response_is_lost():
     create = live.create_claim
 
     async def lose_response(namespace, body):
-        await create(namespace, body)
+        claim = await create(namespace, body)
         if body["metadata"]["name"].startswith("g-1"):
             cordon(live, "a")
             raise ClusterTimeoutError("no response")
+        return claim
 
     live.create_claim = lose_response
     async with live.running():
@@ -116,6 +117,21 @@ async def test_no_claim_is_left_after_a_write_whose_response_is_lost():
     assert "extendedResourceClaimStatus" not in live.get("g-0")["status"]
 
 
+async def test_a_claim_whose_creation_got_no_response_is_used():
+    live = LiveGangs(gang())
+    create = live.create_claim
+
+    async def lose_response(namespace, body):
+        await create(namespace, body)
+        raise ClusterTimeoutError("no response")
+
+    live.create_claim = lose_response
+    async with live.running():
+        await sleep(1)
+
+    assert (live.placement(), len(devices(live))) == (BOUND, 16)
+
+
 async def test_a_job_whose_claims_are_refused_leaves_the_nodes_to_others():
     live = LiveGangs(gang(priority=100))
     create = live.create_claim
@@ -123,7 +139,7 @@ async def test_a_job_whose_claims_are_refused_leaves_the_nodes_to_others():
     async def refuse(namespace, body):
         if body["metadata"]["name"].startswith("g-"):
             raise ForbiddenError("the webhook says no")
-        await create(namespace, body)
+        return await create(namespace, body)
 
     live.create_claim = refuse
     live.submit("low", 1, {GPU: 8})
@@ -170,9 +186,12 @@ async def test_a_killed_leader_leaves_no_claim_and_causes_no_eviction(writes, st
 
     def dying(write):
         async def send(*arguments, **options):
-            await write(*arguments, **options)
+            if len(done) >= writes:
+                await sleep(3600)
+            result = await write(*arguments, **options)
             done.append(write)
             await sleep(3600 if len(done) >= writes else 0)
+            return result
 
         return send
 

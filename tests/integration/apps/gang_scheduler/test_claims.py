@@ -1,10 +1,21 @@
 """`gang run` with volumes that wait for their first consumer, and with resource claims."""
 
 from asyncio import sleep
+from collections import Counter
+from functools import partial
 
 import pytest
 
-from springtide.edge.cluster import ClusterTimeoutError
+from springtide.apps.gang_scheduler.claim_requests import STEPS_MAX, UNDO_S_MAX
+from springtide.edge.cluster import (
+    ApiServerError,
+    ClusterTimeoutError,
+    ForbiddenError,
+    Interrupted,
+    NotServedError,
+    ThrottledError,
+)
+from springtide.edge.cluster.kinds import RESOURCE_CLAIMS
 from springtide.model.gang_job import GangConfig
 from tests.support.builders.gang_objects import (
     DRIVER,
@@ -263,20 +274,23 @@ async def test_claims_are_released_after_a_write_whose_response_is_lost():
 @pytest.mark.parametrize("writes", range(1, 5))
 async def test_next_leader_finishes_or_releases_the_claims_of_a_killed_one(writes, still_fits):
     live, done = with_devices(), []
-    methods = live.patch_object, live.patch_status
+    methods = live.set_finalizers, live.patch_status
 
     def dying(write):
         async def send(target, body):
-            await write(target, body)
+            if len(done) >= writes:
+                await sleep(3600)
+            version = await write(target, body)
             done.append(target)
             await sleep(3600 if len(done) >= writes else 0)
+            return version
 
         return send
 
-    live.patch_object, live.patch_status = map(dying, methods)
+    live.set_finalizers, live.patch_status = map(dying, methods)
     async with live.running():
         assert live.placement() == UNBOUND
-    live.patch_object, live.patch_status = methods
+    live.set_finalizers, live.patch_status = methods
     patch(live, "Node", "b", {"spec": {"unschedulable": not still_fits}})
 
     async with live.running():
@@ -286,3 +300,131 @@ async def test_next_leader_finishes_or_releases_the_claims_of_a_killed_one(write
     statuses = [live.get(name, CLAIM).get("status", {}) for name in UNBOUND]
     assert [len(status.get("reservedFor", ())) for status in statuses] == [still_fits] * 2
     assert ["allocation" in status for status in statuses] == [still_fits] * 2
+
+
+def intercept(live, around):
+    """Pass each request about a claim to `around`, with its method's name and a call that sends it."""
+
+    def wrapped(name):
+        send = getattr(live, name)
+
+        async def request(target, *arguments, **options):
+            call = partial(send, target, *arguments, **options)
+            if target.resource != RESOURCE_CLAIMS:
+                return await call()
+            return await around(name, arguments[0] if name == "read" else target.name, call)
+
+        return request
+
+    for name in ("read", "set_finalizers", "patch_status"):
+        setattr(live, name, wrapped(name))
+
+
+@pytest.mark.parametrize("takes_effect", [False, True])
+@pytest.mark.parametrize("error", [ThrottledError, ApiServerError, ClusterTimeoutError])
+async def test_a_gang_starts_although_each_kind_of_request_fails_once(error, takes_effect):
+    live, failed = with_devices(), set()
+
+    async def fail_once(method, claim, call):
+        if (method, claim) in failed:
+            return await call()
+        failed.add((method, claim))
+        if takes_effect:
+            await call()
+        raise error("not now")
+
+    intercept(live, fail_once)
+    async with live.running():
+        await sleep(2)
+
+    assert (live.placement(), failures(live)) == ({"g-0": "a", "g-1": "b"}, [])
+
+
+async def test_claims_are_written_at_once_within_a_bound_and_in_three_calls_each():
+    size, calls, running = STEPS_MAX + 6, Counter(), Counter()
+    cluster = gpu_cluster("a", size)
+    cluster.add_job("g", size, 1)
+    for name, pod in cluster.pods.items():
+        pod["spec"] |= claims(name)
+    add_objects(cluster, device_class(), resource_slice("a", size))
+    add_objects(cluster, *map(resource_claim, cluster.pods))
+    live = LiveGangs(cluster)
+
+    async def count(method, _claim, call):
+        calls[method] += 1
+        running["now"] += 1
+        running["most"] = max(running["most"], running["now"])
+        await sleep(0.01)
+        running["now"] -= 1
+        return await call()
+
+    intercept(live, count)
+    async with live.running():
+        assert all(live.placement().values())
+
+    assert running["most"] == STEPS_MAX
+    assert calls == {"read": size, "set_finalizers": size, "patch_status": size}
+
+
+@pytest.mark.parametrize("outage_s", [10, 10 * UNDO_S_MAX])
+async def test_a_roll_back_repeats_only_what_failed_and_ends_by_itself(outage_s):
+    live, reads, is_down = with_devices(), Counter(), False
+
+    async def fail(method, claim, call):
+        nonlocal is_down
+        if (method, claim) == ("patch_status", "g-0") and not reads:
+            # By now, the other claim is allocated.
+            await sleep(1)
+            patch(live, "Node", "b", {"spec": {"unschedulable": True}})
+            is_down, reads["g-0"] = True, 0
+            raise ForbiddenError("no")
+        if is_down:
+            reads[claim] += method == "read"
+            if claim == "g-1":
+                raise ApiServerError("down")
+        return await call()
+
+    intercept(live, fail)
+    async with live.running():
+        live.submit("rival", 1, {GPU: 8})
+        await sleep(min(outage_s, UNDO_S_MAX + 5))
+        assert bool(live.placement()["rival-0"]) == (outage_s > UNDO_S_MAX)
+        assert reads["g-0"] == 2
+        is_down = False
+        await sleep(15)
+
+    assert live.placement() == UNBOUND | {"rival-0": "a"}
+    assert all(is_released(live, name) for name in UNBOUND)
+
+
+@pytest.mark.parametrize("consumers", [[], [{"resource": "pods", "name": "other", "uid": "other"}]])
+async def test_an_allocation_on_a_lost_node_is_given_up_unless_it_has_a_consumer(consumers):
+    live = with_devices()
+    result = {"request": "channel", "driver": DRIVER, "pool": "lost", "device": "channel-0"}
+    term = {"matchFields": [{"key": "metadata.name", "operator": "In", "values": ["lost"]}]}
+    allocation = {"devices": {"results": [result]}, "nodeSelector": {"nodeSelectorTerms": [term]}}
+    patch(live, CLAIM, "g-1", {"status": {"allocation": allocation, "reservedFor": consumers}})
+
+    async with live.running():
+        await sleep(2)
+
+    assert live.placement() == (UNBOUND if consumers else {"g-0": "a", "g-1": "b"})
+
+
+async def test_without_a_known_version_of_dra_a_pod_with_a_claim_says_so_and_evicts_nothing():
+    live = gang("ab", spec=lambda name: claims(name) | {"priority": 100})
+    live.submit("low", 1, {GPU: 8}, spec={"nodeName": "a"})
+    follow = live.follow
+
+    async def follow_served(kind, deliver, **options):
+        if kind.resource.group == RESOURCE_CLAIMS.group:
+            await deliver(Interrupted(NotServedError("not served"), 1))
+            await sleep(3600)
+        await follow(kind, deliver, **options)
+
+    live.follow = follow_served
+    async with live.running():
+        await sleep(5)
+
+    assert live.placement() == UNBOUND | {"low-0": "a"}
+    assert "turn on DRA in Kubernetes 1.32" in live.get("g-0")["status"]["conditions"][0]["message"]

@@ -1,6 +1,7 @@
 """The request and error mapping of each cluster operation."""
 
 import asyncio
+import json
 from collections.abc import Awaitable, Callable
 from typing import Any
 
@@ -21,6 +22,8 @@ from springtide.edge.cluster import (
     MalformedApiResponseError,
     MetadataPatch,
     NotFoundError,
+    NotServedError,
+    ObjectRef,
     ThrottledError,
     TypedResource,
     UnauthorizedError,
@@ -28,6 +31,7 @@ from springtide.edge.cluster import (
     pod_ref,
     raw,
 )
+from springtide.edge.cluster.kinds import RESOURCE_CLAIMS
 from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.model.lease import Lease
 from springtide.runtime.virtual_time import LoopClock, run
@@ -38,6 +42,7 @@ from tests.support.fakes.kube_api import ApiReply, DirectTransport, KubeApi, Rec
 from tests.support.fakes.object_store import ApiStatusError, ObjectStore
 
 POD = pod_ref("t", "p", uid="u", version="7")
+CLAIM = ObjectRef(resource=RESOURCE_CLAIMS, namespace="t", name="c")
 
 
 class Harness:
@@ -213,3 +218,51 @@ def test_replace_lease_requires_a_resource_version() -> None:
 
     with pytest.raises(AssertionError, match="requires a resource version"):
         harness.call(lambda cluster: cluster.replace_lease(Lease(namespace="t", name="l")))
+
+
+def discovery(*versions: str) -> ApiReply:
+    group = {"name": "resource.k8s.io", "versions": [{"version": item} for item in versions]}
+    return ApiReply(body=json.dumps({"groups": [group]}).encode())
+
+
+@pytest.mark.parametrize(
+    ("served", "used"),
+    [
+        (("v1beta1", "v1"), "v1"),
+        (("v1beta1", "v1beta2"), "v1beta2"),
+        (("v1alpha3", "v1beta1"), "v1beta1"),
+    ],
+)
+def test_requests_use_the_best_served_version_which_is_asked_for_once(
+    served: tuple[str, ...], used: str
+) -> None:
+    harness = Harness(discovery(*served), ApiReply(body=b"{}"), ApiReply(body=b"{}"))
+    exactly = {"deviceClassName": "gpu"}
+    spec = {"devices": {"requests": [{"name": "a", "exactly": exactly}]}}
+
+    async def write(cluster: KubeCluster) -> None:
+        await cluster.create_claim("t", {"metadata": {"name": "c"}, "spec": spec})
+        await cluster.patch_status(CLAIM, {})
+
+    harness.call(write)
+
+    _, create, patch = harness.api.requests
+    claims = f"/apis/resource.k8s.io/{used}/namespaces/t/resourceclaims"
+    assert (create.path, patch.path) == (claims, f"{claims}/c/status")
+    fields = exactly if used == "v1beta1" else {"exactly": exactly}
+    assert create.body["spec"]["devices"]["requests"] == [{"name": "a", **fields}]
+
+
+def test_a_version_that_an_upgrade_removes_is_replaced_and_its_objects_are_not_missing() -> None:
+    missing = ApiReply(status=404, body=b'{"details":{"name":"c"}}')
+    harness = Harness(discovery("v1beta1"), ApiReply(status=404), discovery("v1"), missing)
+
+    async def delete_twice(cluster: KubeCluster) -> None:
+        with pytest.raises(NotServedError):
+            await cluster.delete(CLAIM)
+        with pytest.raises(NotFoundError):
+            await cluster.delete(CLAIM)
+
+    harness.call(delete_twice)
+
+    assert harness.api.requests[-1].path.startswith("/apis/resource.k8s.io/v1/")

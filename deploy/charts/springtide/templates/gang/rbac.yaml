@@ -24,7 +24,6 @@
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims], verbs: [get, update, create, delete]}
   - {apiGroups: [authorization.k8s.io], resources: [selfsubjectaccessreviews], verbs: [create]}
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims/status, resourceclaims/binding], verbs: [patch]}
-  - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [get]}
 {{ include "springtide.role" (list . "") }}
   {{- include "springtide.leaseRules" .schedulerName | nindent 2 }}
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
