@@ -128,10 +128,17 @@ def _waiting_gangs(session: Session) -> list[Job]:
         and job.resource
         and not job.running
         and not is_service(job.pending[0].pod)
-        and all(session.row_of(task) is None for task in job.pending)
+        and not _has_final_places(session, job)
     ]
     jobs.sort(key=lambda job: job.sort_key)
     return ([job for job in jobs if job.minimum > 1] or jobs)[:GANGS_MAX]
+
+
+def _has_final_places(session: Session, job: Job) -> bool:
+    """A gang that waits for its previous nodes holds other places only in case they stay busy."""
+    if session.waiting[job.key].reason is WaitReason.RETURN_WAIT:
+        return False
+    return any(session.row_of(task) is not None for task in job.pending)
 
 
 def _homes_without_pods(session: Session) -> Iterator[tuple[str, set[str]]]:
@@ -152,6 +159,11 @@ def _expected_placements(session: Session, gangs: Sequence[Job]) -> list[Sequenc
     with session.trial():
         for item in session.departures:
             session.release(item.uid)
+        # Places that are held meanwhile may lie in another gang's home. That gang would then be
+        # expected elsewhere, and the scale-in would free nodes that neither gang wants.
+        for gang in gangs:
+            for task in gang.pending:
+                session.release(task.pod.uid)
         return [plan for gang in gangs if (plan := _place(session, gang, leaving))]
 
 

@@ -188,6 +188,25 @@ def test_a_scale_in_first_clears_the_home_that_frees_the_most_nodes_for_each_rep
     assert max(costs[2:]) < min(costs[:2])
 
 
+def test_a_scale_in_clears_the_homes_while_one_gang_holds_places_in_the_others():
+    cluster = PeakCluster(8, steers_scale_in=True)
+    cluster.add_node("n6", images=["small:1"])
+    cluster.train("large", range(2, 6))
+    cluster.train("small", [6, 7])
+    assert [cluster.peak(2), cluster.peak(4)] == [[], ["small"]]
+    cluster.add_job("small", 2)
+    assert cluster.peak(5) == ["large"]
+    cluster.add_job("large", 4)
+
+    assert cluster.cycle().waiting["default/small"].reason is WaitReason.RETURN_WAIT
+
+    uids = [cluster.pods[f"chat-{index}"]["metadata"]["uid"] for index in range(5)]
+    costs = [cluster.lookahead.deletion_costs[uid] for uid in uids]
+    outside, in_small_home, in_large_home = costs[:2], costs[2:4], costs[4]
+    assert in_large_home < min(in_small_home)
+    assert max(in_small_home) < min(outside)
+
+
 def test_a_scale_in_clears_a_held_home_before_room_for_a_new_job():
     cluster = PeakCluster(4, steers_scale_in=True, return_hold_s=HOUR_S)
     cluster.train("train", [0, 1])
