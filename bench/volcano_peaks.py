@@ -2,9 +2,10 @@
 
 Gangs fill ten of twelve nodes. A service grows in steps, then shrinks one replica at a time.
 VOLCANO_SCHEDULER and VOLCANO_CONTROLLER_MANAGER name the binaries, and VOLCANO_CRDS the directory
-of the CRDs. A peak takes about a minute. The part `bench-volcano` plays twelve; to play more:
+of the CRDs. A peak takes about a minute. The part `bench-volcano` plays the 36 published
+seeds; to play others:
 
-    python -m bench.volcano_peaks run gangpreempt 0 23 > gangpreempt.jsonl
+    python -m bench.volcano_peaks run gangpreempt $(seq 100 111) > gangpreempt.jsonl
     python -m bench.volcano_peaks table *.jsonl
 """
 
@@ -38,7 +39,7 @@ CONTENDERS = {
 }
 SETTINGS = {"springtide": {}, "hold": {"return-hold": "24h"}}
 ALONE = Path(__file__).parent / "settings" / "gangpreempt.conf"
-SEEDS = 12
+SEEDS = (*range(12), *range(700, 712), *range(900, 912))
 NODES = 12
 BASE_REPLICAS = 2
 GANGS = ((4, 2, 2, 2), (4, 4, 2), (6, 2, 2), (8, 2), (5, 3, 2), (4, 3, 3))
@@ -178,7 +179,7 @@ def play(cluster: PeakCluster, outcome: Outcome) -> None:
             outcome.gangs_that_pull += any(pulled)
 
 
-def run(contender: str, seeds: range) -> Iterator[Outcome]:
+def run(contender: str, seeds: Iterable[int]) -> Iterator[Outcome]:
     options = PlaneOptions(has_controllers=True, grace_s=NODE_GRACE_S, users=USERS)
     with (
         tempfile.TemporaryDirectory() as folder,
@@ -238,8 +239,7 @@ def main() -> None:
     commands = parser.add_subparsers(dest="command", required=True)
     runner = commands.add_parser("run", help="print a line of JSON for each peak")
     runner.add_argument("contender", choices=CONTENDERS)
-    runner.add_argument("first", type=int, nargs="?", default=0, help="the first seed")
-    runner.add_argument("last", type=int, nargs="?", default=SEEDS - 1, help="the last seed")
+    runner.add_argument("seeds", type=int, nargs="*", default=SEEDS, help="default: the published")
     totals = commands.add_parser("table", help="add up such lines")
     totals.add_argument("files", type=Path, nargs="+")
     options = parser.parse_args()
@@ -252,7 +252,7 @@ def main() -> None:
         return
     if missing := [name for name in VARIABLES if not os.environ.get(name)]:
         parser.error(f"set {', '.join(missing)}")
-    for outcome in run(options.contender, range(options.first, options.last + 1)):
+    for outcome in run(options.contender, options.seeds):
         print(msgspec.json.encode(outcome).decode(), flush=True)
 
 

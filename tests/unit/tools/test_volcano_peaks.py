@@ -2,7 +2,7 @@
 
 import pytest
 
-from bench.volcano_peaks import Outcome, draw_peak, table
+from bench.volcano_peaks import SEEDS, Outcome, draw_peak, table
 
 
 def outcome(contender, seed, **counts):
@@ -10,7 +10,7 @@ def outcome(contender, seed, **counts):
 
 
 def test_seeds_keep_their_peaks():
-    assert sum(draw_peak(seed).least for seed in range(12)) == 60
+    assert sum(draw_peak(seed).least for seed in SEEDS) == 191
 
 
 def test_table_adds_up_the_peaks_of_a_contender():
