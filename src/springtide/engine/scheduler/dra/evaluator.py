@@ -2,6 +2,9 @@
 
 Nodes with equal devices, in the same order and with the same usage, share a cached result. Errors
 are not cached, because they name a device.
+
+Searches that fail in a row share one limit of steps, so that a claim that fits nowhere does not
+reach that limit on every node. After that, a node gets only a short search.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -26,7 +29,7 @@ from springtide.engine.scheduler.dra.requests import (
     names_referenced_by,
 )
 from springtide.engine.scheduler.dra.results import allocation_score
-from springtide.engine.scheduler.dra.search import DeviceSearch, Solution
+from springtide.engine.scheduler.dra.search import STEPS_MAX, DeviceSearch, Solution
 from springtide.engine.scheduler.dra.search_state import ChosenDevice
 from springtide.engine.scheduler.dra.selectors import SelectorCache
 from springtide.engine.scheduler.dra.shortfall import Condition, DeviceCount, NodeDevices
@@ -40,6 +43,8 @@ ENOUGH_DEVICES: Final = "there are enough devices, but too few of them meet the 
 INVALID_POOLS: Final = "invalid resource pools were encountered"
 UNDESCRIBED: Final = "claims depend on what the template does not describe"
 RESULTS_MAX: Final = 4096
+SHORT_SEARCH_STEPS: Final = 100
+"""Every node gets these steps. A search that never backtracks takes one for each device."""
 _PRODUCT_NAMES: Final = frozenset({"productName", "profile"})
 
 UsageOf = Callable[[PoolName], DevicePoolUsage]
@@ -108,6 +113,7 @@ class ClaimsEvaluator:
         self._cache: dict[_NodeKey, _CacheEntry] = {}
         self._counts: dict[_NodeKey, DeviceCount] = {}
         self._may_fail: bool | None = None
+        self._steps_max = STEPS_MAX
         self._products: dict[tuple[int, str], set[tuple[str, str]]] = {}
 
     def evaluate(self, pools: NodePools, usage: UsageOf) -> ClaimsResult:
@@ -231,7 +237,15 @@ class ClaimsEvaluator:
         return entry
 
     def _search(self, views: Sequence[PoolView], usage: UsageOf) -> _CacheEntry:
-        search = DeviceSearch(self._claims, views, usage, self._selector_cache)
+        search = DeviceSearch(self._claims, views, usage, self._selector_cache, self._steps_max)
+        entry = self._outcome(search, views)
+        if not entry.result.reason:
+            self._steps_max = STEPS_MAX
+        elif search.steps > SHORT_SEARCH_STEPS:
+            self._steps_max = max(self._steps_max - search.steps, SHORT_SEARCH_STEPS)
+        return entry
+
+    def _outcome(self, search: DeviceSearch, views: Sequence[PoolView]) -> _CacheEntry:
         try:
             solution = search.find()
         except ClaimAllocationError as error:

@@ -5,9 +5,11 @@ The search goes through claims, requests and devices in order, with backtracking
 
 Three kinds of branch are pruned without changing the result: permutations within a request,
 branches with too few devices left, and everything after a request is known to be unsatisfiable.
+A request is so if too few devices are selected, or too few of them fit the same card's counters.
 """
 
-from collections.abc import Callable, Sequence
+from collections import defaultdict
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
 from springtide.engine.scheduler.dra import capacity
@@ -41,6 +43,7 @@ class DeviceSearch:
         views: Sequence[PoolView],
         usage: Callable[[PoolName], DevicePoolUsage],
         selector_cache: SelectorCache,
+        steps_max: int = STEPS_MAX,
     ) -> None:
         self._claims = claims
         self._views = views
@@ -53,7 +56,8 @@ class DeviceSearch:
         self._state = SearchState(claims, views, usage)
         self._all: dict[int, list[PoolDevice]] = {}
         self._selected: dict[tuple[int, DeviceId], bool] = {}
-        self._steps = 0
+        self._steps_max = steps_max
+        self.steps = 0
         self._is_unsatisfiable = False
         self._impossible: dict[int, bool] = {}
         self.has_met_invalid_pool = False
@@ -129,14 +133,19 @@ class DeviceSearch:
             entry for entry in self._candidates if self._state.is_available(alternative, entry[0])
         )
         try:
-            count = sum(
-                self._selects(prepared, alternative, device, is_reachable=is_reachable)
+            selected = [
+                device
                 for device, is_reachable in available
-            )
+                if self._selects(prepared, alternative, device, is_reachable=is_reachable)
+            ]
         except ClaimAllocationError:
             # The search may find a solution before it gets to that device.
             return False
-        return count < alternative.request.count
+        count = alternative.request.count
+        if len(selected) < count:
+            return True
+        groups = _matching_groups(prepared, alternative, selected)
+        return count > 1 and all(self._state.count_max(group) < count for group in groups)
 
     def _allocate_alternative(
         self, claim: int, index: int, alternative: RequestAlternative
@@ -195,6 +204,8 @@ class DeviceSearch:
             if self._take_some(claim, alternative, index + 1, missing - 1, proceed):
                 return True
             self._state.undo(claim)
+            if self._is_impossible(claim, alternative):
+                return False
         return False
 
     def _remaining(self, alternative: RequestAlternative, start: int) -> int:
@@ -205,8 +216,8 @@ class DeviceSearch:
         )
 
     def _fits_claim_limit(self, claim: int, count: int) -> bool:
-        self._steps += 1
-        if self._steps > STEPS_MAX:
+        self.steps += 1
+        if self.steps > self._steps_max:
             raise SearchLimitError(TIMED_OUT)
         return len(self._state.by_claim[claim]) + count <= DEVICES_MAX
 
@@ -244,6 +255,22 @@ class DeviceSearch:
                 and is_reachable
             )
         return cached
+
+
+def _matching_groups(
+    claim: PreparedClaim, alternative: RequestAlternative, devices: Sequence[PoolDevice]
+) -> Iterable[list[PoolDevice]]:
+    """Split devices by the attributes in which all that a request gets must agree."""
+    names = [
+        constraint.attribute
+        for constraint in claim.constraints
+        if not constraint.is_distinct and constraint.applies_to(alternative.name)
+    ]
+    groups: dict[tuple[object, ...], list[PoolDevice]] = defaultdict(list)
+    for device in devices:
+        attributes = device.properties.attributes
+        groups[tuple(attributes.get(name) for name in names)].append(device)
+    return groups.values()
 
 
 def _require_complete(

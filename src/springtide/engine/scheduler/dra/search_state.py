@@ -5,7 +5,9 @@ allocations is shared until its capacity runs out, but is never chosen twice for
 access ignores other users.
 """
 
+from collections import defaultdict
 from collections.abc import Callable, Sequence
+from itertools import accumulate
 
 import msgspec
 
@@ -43,6 +45,21 @@ class PoolCounters:
             for use in candidate.device.consumes
             for counter, amount in use.counters
         )
+
+    def count_max(self, name: str, devices: Sequence[PoolDevice]) -> int:
+        """Return an upper bound on how many of the devices a counter set covers together."""
+        amounts: dict[str, list[int]] = defaultdict(list)
+        for candidate in devices:
+            for use in candidate.device.consumes:
+                if use.name == name:
+                    for counter, amount in use.counters:
+                        amounts[counter].append(amount.nano)
+        count = len(devices)
+        for counter, needed in amounts.items():
+            remaining = self._remaining.get(name, {}).get(counter, 0)
+            left_out = sum(total > remaining for total in accumulate(sorted(needed)))
+            count = min(count, len(devices) - left_out)
+        return count
 
     def take(self, candidate: PoolDevice, *, sign: int = 1) -> None:
         """Consume a device's counters, or release them with `sign=-1`."""
@@ -117,6 +134,7 @@ class SearchState:
         self._use = {name: usage(name) for name in self._pools}
         self._in_use = {name: use.in_use for name, use in self._use.items()}
         self._counters: dict[PoolName, PoolCounters] = {}
+        self._initial_counters: dict[PoolName, PoolCounters] = {}
         self._trackers = [
             [ConstraintTracker(constraint) for constraint in claim.constraints] for claim in claims
         ]
@@ -144,6 +162,21 @@ class SearchState:
         """Return whether other shares and partitions leave enough of the device's card."""
         has_capacity = self._amounts(alternative, candidate) is not None
         return has_capacity and self._counters_of(candidate).covers(candidate)
+
+    def count_max(self, devices: Sequence[PoolDevice]) -> int:
+        """Return an upper bound on how many of the devices fit, ignoring this search's choices."""
+        count = 0
+        by_set: dict[tuple[PoolName, str], list[PoolDevice]] = defaultdict(list)
+        for candidate in devices:
+            if candidate.device.consumes:
+                by_set[candidate.pool, candidate.device.consumes[0].name].append(candidate)
+            else:
+                count += 1
+        for (pool, name), partitions in by_set.items():
+            if pool not in self._initial_counters:
+                self._initial_counters[pool] = PoolCounters(self._pools[pool], self._use[pool])
+            count += self._initial_counters[pool].count_max(name, partitions)
+        return count
 
     def take(
         self,

@@ -2,6 +2,9 @@
 
 from collections.abc import Sequence
 
+import pytest
+
+from springtide.engine.scheduler.dra import evaluator
 from springtide.engine.scheduler.dra.allocator import ClaimAllocator
 from springtide.engine.scheduler.dra.evaluator import (
     CANNOT_ALLOCATE,
@@ -9,6 +12,7 @@ from springtide.engine.scheduler.dra.evaluator import (
     ClaimsEvaluator,
     ClaimsResult,
 )
+from springtide.engine.scheduler.dra.search import TIMED_OUT
 from springtide.model.claim_usage import ClaimUsage
 from springtide.model.node import Node
 from springtide.model.resource_claims import ClaimContent
@@ -22,6 +26,7 @@ from tests.support.builders.dra import (
     objects,
     request,
     resource_slice,
+    same,
 )
 
 MODEL = content(request(selector="model=a"))
@@ -149,3 +154,18 @@ def test_equal_claims_share_one_evaluator() -> None:
     harness = Harness(MODEL)
 
     assert harness.evaluator is harness.evaluator
+
+
+def test_failing_searches_share_one_limit_until_a_node_fits(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    def node(name: str, size: int) -> ResourceSlice:
+        devices = [dra_device(f"d{index}", {"card": name}) for index in range(size)]
+        return resource_slice(*devices, node=name)
+
+    # On nine devices, it takes about 1,100 steps to find that ten do not fit.
+    monkeypatch.setattr(evaluator, "STEPS_MAX", 2000)
+    claim = content(request("a", 5), request("b", 5), constraints=[same("card")])
+    harness = Harness(claim, *(node(name, 9) for name in "abce"), node("d", 10))
+
+    assert harness.reasons(*"abcde") == [CANNOT_ALLOCATE, TIMED_OUT, TIMED_OUT, "", CANNOT_ALLOCATE]

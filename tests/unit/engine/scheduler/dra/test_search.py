@@ -246,10 +246,26 @@ def test_a_request_that_no_device_can_meet_ends_the_search() -> None:
     assert allocate(hopeless, devices) is None
 
 
+@pytest.mark.parametrize(("count", "used", "fits"), [(7, 0, True), (8, 0, False), (7, 1, False)])
+def test_more_partitions_than_one_card_has_room_for_are_refused_without_trying_them_all(
+    count: int, used: int, *, fits: bool
+) -> None:
+    cards = []
+    for card in "ab":
+        parts = [dra_device(f"p{i}", {"card": card}, consumes={"cores": "14"}) for i in range(25)]
+        cards.append(resource_slice(*parts, pool=card, shared={"cores": "98"}))
+    claim = prepared_claim(request(count=count), constraints=[same("card")])
+    taken = [claim_allocation("p24", pool=card) for card in "ab"] * used
+    found = search([claim], *cards, used=taken)
+
+    assert (found.find() is not None) == fits
+    assert found.steps <= count
+
+
 @pytest.mark.exhaustive
 def test_search_times_out_at_its_limit() -> None:
     devices = resource_slice(*numbered(*[0] * 16, *[1] * 16))
-    endless = prepared_claim(request("a", 8), request("b", 17), constraints=[same("numa", "b")])
+    endless = prepared_claim(request("a", 8), request("b", 9), constraints=[same("numa")])
 
     with pytest.raises(SearchLimitError, match="timed out"):
         allocate(endless, devices)
