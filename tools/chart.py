@@ -18,11 +18,16 @@ from springtide.cli.syntax import is_boolean
 from springtide.replicas.wire.config.adapter import AdapterDocument
 from springtide.replicas.wire.config.executor import REPLICAS_MAX, ExecutorDocument
 from springtide.replicas.wire.config.guard import GuardDocument
-from springtide.state.informers import gang_workload_resources, watched_resources
+from springtide.state.informers import (
+    gang_workload_resources,
+    victim_owner_resources,
+    watched_resources,
+)
 from springtide.state.registry import default_device_config
 from springtide.wire.config.extender import ExtenderDocument
 from springtide.wire.config.simulation import SimulationEntry
 from springtide.wire.k8s.api_resources import EVENTS, KUEUE_RESOURCES, QUEUED_WORKLOADS, RESOURCES
+from springtide.wire.k8s.eviction_terms import SUSPENDED_RESOURCES
 from springtide.wire.k8s.installation import INSTALLATION_RESOURCES
 from tools.controlplane.build import KUBERNETES
 from tools.kubectl import helm_path
@@ -53,7 +58,11 @@ def generated_files():
         ("files/watched.json", plurals_by_group(watched_resources())),
         ("files/queues.json", plurals_by_group(api for api in KUEUE_RESOURCES if api.group)),
         ("files/owners.json", plurals_by_group(QUEUED_WORKLOADS)),
-        ("files/gang-workloads.json", plurals_by_group(gang_workload_resources())),
+        (
+            "files/gang-workloads.json",
+            plurals_by_group((*gang_workload_resources(), *victim_owner_resources())),
+        ),
+        ("files/suspended.json", plurals_by_group(SUSPENDED_RESOURCES)),
         ("files/reports.json", plurals_by_group((*RESOURCES, EVENTS, *INSTALLATION_RESOURCES))),
         ("files/vendors.json", default_device_config()),
         ("values.schema.json", values_schema()),

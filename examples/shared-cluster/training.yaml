@@ -11,11 +11,6 @@ spec:
   completionMode: Indexed
   completions: 2
   parallelism: 2
-  # An evicted pod counts as failed and is replaced, whatever its exit code. With a
-  # podFailurePolicy, a rank that exits with 0 on SIGTERM would count as complete instead.
-  podReplacementPolicy: TerminatingOrFailed
-  # Each pod that is evicted or crashes uses one retry.
-  backoffLimit: 1000
   template:
     metadata:
       labels: {app: train}
@@ -28,9 +23,5 @@ spec:
       containers:
         - name: main
           image: train:1
-          # Kubernetes takes about a second to count an eviction, and no rank may succeed before that.
-          # If your program exits with a code other than 0 on SIGTERM, it needs no such pause.
-          lifecycle:
-            preStop: {sleep: {seconds: 5}}
           resources:
             limits: {nvidia.com/gpu: 8}

@@ -39,7 +39,13 @@ rules:
   # With --pre-pull-limit, add the verb create.
   - {apiGroups: [""], resources: [pods], verbs: [get, patch, delete]}
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
-  - {apiGroups: [batch, batch.volcano.sh], resources: [jobs], verbs: [get]}
+  - {apiGroups: [batch, batch.volcano.sh], resources: [jobs], verbs: [get, list, watch]}
+  - {apiGroups: [jobset.x-k8s.io], resources: [jobsets], verbs: [get, list, watch]}
+  # To suspend a victim while its pods end.
+  - {apiGroups: [ray.io], resources: [rayjobs], verbs: [get, list, watch, patch]}
+  - apiGroups: [kubeflow.org]
+    resources: [jaxjobs, mpijobs, paddlejobs, pytorchjobs, tfjobs, xgboostjobs]
+    verbs: [get, list, watch, patch]
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
   - {apiGroups: [""], resources: [events], verbs: [create, patch, list, watch]}
 ---

@@ -28,6 +28,13 @@ RETRY_AT: Final = "springtide.io/retry-at"
 AVOIDED_CARDS: Final = "springtide.io/avoided-cards"
 """On a pending pod: the types that a companion added to `nouse-gputype`, as `v1/EXPIRY/TYPE,TYPE`."""
 
+UNTRACKED_LABEL: Final = "springtide.io/untracked"
+"""On a Job's pod: the gang scheduler has removed its tracking finalizer, in order to evict it."""
+SUSPENDED_LABEL: Final = "springtide.io/suspended"
+"""On an operator's job: the gang scheduler has suspended it, until its evicted pods are gone."""
+MARK_VERSION: Final = "v1"
+"""The value of these two labels."""
+
 REPLICA: Final = "springtide.io/replica"
 """On a pod: its registration as a member of a stateful service."""
 

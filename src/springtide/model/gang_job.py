@@ -1,6 +1,6 @@
 """The input and the decisions of one gang scheduling cycle."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from enum import StrEnum
 from math import inf
 from typing import Final
@@ -175,6 +175,10 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
         return -self.priority, not self.created, self.created, self.key
 
 
+def _has_no_controller(pod: Pod) -> bool:
+    return pod.owner is None
+
+
 class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     """What a cycle reads besides the ledger. `grants` are the chips of bound pods, by uid.
 
@@ -183,6 +187,7 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     not count. `scale_ups` has what an autoscaler did about pending pods, by uid: the time at which it
     first requested a node, or None if its last answer was a refusal.
     If the scheduler `is_behind_volcano`, no eviction frees a claim for the preemptor.
+    `ends_job` tells whether evicting a pod may end its job for good.
     """
 
     config: GangConfig = GangConfig()
@@ -197,6 +202,7 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     scale_ups: Mapping[str, float | None] = {}
     gone_pods: tuple[GonePod, ...] = ()
     is_behind_volcano: bool = False
+    ends_job: Callable[[Pod], bool] = _has_no_controller
 
 
 class MissReason(StrEnum):

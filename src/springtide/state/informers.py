@@ -51,7 +51,12 @@ from springtide.wire.k8s.api_resources import (
     planning_resources,
 )
 from springtide.wire.k8s.config_maps import decode_config_map
-from springtide.wire.k8s.controllers.gangs import GANG_KINDS, WorkloadGangs, decode_gangs
+from springtide.wire.k8s.controllers.gangs import (
+    GANG_KINDS,
+    WorkloadGangs,
+    decode_workload,
+    stored_gangs,
+)
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.decoders import (
     decode_claim,
@@ -60,6 +65,7 @@ from springtide.wire.k8s.decoders import (
     decode_slice,
     node_of_device_pod,
 )
+from springtide.wire.k8s.eviction_terms import TERMS_KINDS, EvictionTerms, eviction_terms
 from springtide.wire.k8s.kinds import CUSTOM_KINDS
 from springtide.wire.k8s.pool_kinds import POOL_KINDS
 from springtide.wire.k8s.replacements import decode_job_policy
@@ -108,6 +114,11 @@ def gang_workload_resources() -> tuple[ApiResource, ...]:
     return tuple(api for api in QUEUED_WORKLOADS if (api.group, api.kind) in GANG_KINDS)
 
 
+def victim_owner_resources() -> tuple[ApiResource, ...]:
+    """Return the workloads that tell the gang scheduler what an eviction does to them."""
+    return tuple(api for api in QUEUED_WORKLOADS if (api.group, api.kind) in TERMS_KINDS)
+
+
 class ClusterInformers:
     """Watches a cluster. Configuration in `files` overrides that of the cluster.
 
@@ -117,6 +128,7 @@ class ClusterInformers:
     the scheduler configuration in `files` has an HTTP extender. `unreadable_pods` has the nodes of
     undecodable pods that may hold devices, as of the last `flush`. With a `gang_scheduler`,
     `workload_gangs` has the gangs that workloads form under that scheduler name.
+    `eviction_terms` is filled `with_victim_owners`, as far as the client may list them.
     """
 
     def __init__(
@@ -129,6 +141,7 @@ class ClusterInformers:
         resources: Iterable[ApiResource] | None = None,
         with_preferences: bool = False,
         gang_scheduler: str = "",
+        with_victim_owners: bool = False,
     ) -> None:
         self.cache = ClusterCache(_merge([files]), policies, with_preferences=with_preferences)
         self.synced = asyncio.Event()
@@ -142,14 +155,17 @@ class ClusterInformers:
         self._resources = tuple(watched_resources() if resources is None else resources)
         self.gang_scheduler = gang_scheduler
         self._gang_workloads = gang_workload_resources() if gang_scheduler else ()
-        self._resources += self._gang_workloads
+        self._victim_owners = victim_owner_resources() if with_victim_owners else ()
+        self._workloads = tuple(dict.fromkeys((*self._gang_workloads, *self._victim_owners)))
+        self._resources += self._workloads
         self.workload_gangs: dict[WorkloadKey, WorkloadGangs] = {}
+        self.eviction_terms: dict[WorkloadKey, EvictionTerms] = {}
         self._statuses = {
             resource: WatchStatus(
                 resource.name,
                 is_optional=not resource.is_essential,
                 may_be_forbidden=resource in KUEUE_RESOURCES
-                or (resource == JOBS and not gang_scheduler),
+                or (resource in QUEUED_WORKLOADS and resource not in self._gang_workloads),
             )
             for resource in self._resources
         }
@@ -210,7 +226,7 @@ class ClusterInformers:
                 self._apply(buffer, "Pod", self.cache.set_pod)
             elif resource.selector in MINDCLUSTER_SELECTORS:
                 self._apply_reports(buffer)
-            elif buffer and resource in self._gang_workloads:
+            elif resource in self._workloads:
                 self._apply_workloads(resource, buffer)
             elif buffer and resource.kind in self._devices:
                 self._apply_devices(resource.kind, buffer)
@@ -278,10 +294,25 @@ class ClusterInformers:
     def _apply_workloads(self, resource: ApiResource, buffer: Mapping[str, Any]) -> None:
         for name, entry in buffer.items():
             key = WorkloadKey(resource.group, resource.kind, *name.split("/"))
-            if entry is None:
+            gangs, terms = entry[0] if entry else (None, None)
+            if gangs is None:
                 self.workload_gangs.pop(key, None)
             else:
-                self.workload_gangs[key] = entry[0]
+                self.workload_gangs[key] = gangs
+            if terms is None:
+                self.eviction_terms.pop(key, None)
+            else:
+                self.eviction_terms[key] = terms
+
+    def _read_workload(
+        self, resource: ApiResource, data: msgspec.Raw, _: DecodeCache
+    ) -> tuple[WorkloadGangs | None, EvictionTerms | None]:
+        entry, gangs, terms = decode_workload(data, resource.group, resource.kind), None, None
+        if resource in self._gang_workloads:
+            gangs = stored_gangs(entry, self.gang_scheduler)
+        if resource in self._victim_owners:
+            terms = eviction_terms(entry)
+        return gangs, terms
 
     def _decode_section(self, section: str) -> None:
         items = b",".join(self._documents[section].values())
@@ -291,7 +322,7 @@ class ClusterInformers:
                 with_queued_pods=False,
             )
             statuses = self._statuses.items()
-            if any(status.is_forbidden for api, status in statuses if api != JOBS):
+            if any(status.is_forbidden for api, status in statuses if api in KUEUE_RESOURCES):
                 # A part of Kueue's objects would show more free quota than there is.
                 section_input = replace(section_input, kueue=None)
             decoded = self._decoded | {section: section_input}
@@ -327,9 +358,8 @@ class ClusterInformers:
         convert = partial(self._decode, reader) if reader else partial(_as_document, resource)
         if resource.selector in MINDCLUSTER_SELECTORS:
             convert = partial(self._decode, lambda data, _: decode_config_map(data))
-        elif resource in self._gang_workloads:
-            arguments = resource.group, resource.kind, self.gang_scheduler
-            convert = partial(self._decode, lambda data, _: decode_gangs(data, *arguments))
+        elif resource in self._workloads:
+            convert = partial(self._decode, partial(self._read_workload, resource))
         elif resource == JOBS:
             convert = partial(self._decode, lambda data, _: decode_job_policy(data))
         await self._cluster.follow(
@@ -373,7 +403,11 @@ class ClusterInformers:
         previous, was_forbidden = _stale_reason(status), status.is_forbidden
         status.update(event)
         if status.is_forbidden and not was_forbidden:
-            effect = "Pods of Jobs keep their nodes" if resource == JOBS else "Queues are not seen"
+            effect = "Queues are not seen"
+            if resource in self._victim_owners:
+                effect = "An eviction may end such a job, without a warning"
+            elif resource == JOBS:
+                effect = "Pods of Jobs keep their nodes"
             message = f"{effect}. Grant list and watch on {resource.name}."
             self._log("skipped", level="warning", object=resource.name, message=message)
         if isinstance(event, Interrupted) and (reason := _stale_reason(status)) not in {

@@ -23,6 +23,7 @@ from springtide.model.node_protection import PROTECTIONS, without_protection
 from springtide.model.placement_hint import HINT_ANNOTATION
 from springtide.vendors.nvidia.avoided_cards import annotations_for
 from springtide.vendors.nvidia.request import AVOID_TYPES
+from springtide.wire.k8s.eviction_terms import SUSPENDED_RESOURCES
 from springtide.wire.k8s.gang_links import GANG_MARK
 from springtide.wire.k8s.pull_pods import PULL_LABEL
 from springtide.wire.providers.cluster_api import DELETE_MACHINE, DELETE_MARK
@@ -128,6 +129,14 @@ MARKS: Final = (
     Mark(
         _GANG, _POD, "annotation", MANAGED_COST_ANNOTATION, "decides which pod a scale-in removes",
         covers=(COST_ANNOTATION,), undo=lambda values: cost_patch(values, None),
+    ),
+    Mark(
+        _GANG, _POD, "label", keys.UNTRACKED_LABEL,
+        "marks a pod that its Job does not count, so that the Job runs it again",
+    ),
+    Mark(
+        _GANG, tuple(api.kind for api in SUSPENDED_RESOURCES), "label", keys.SUSPENDED_LABEL,
+        "marks a job that stays suspended",
     ),
     Mark(_GANG, _POD, "annotation", GANG_MARK),
     Mark(_GANG, _POD, "annotation", FIRST_BIND_ANNOTATION),

@@ -98,7 +98,11 @@ class LiveGangs(MemoryCluster):
         context = GangContext(
             cluster=self,
             informers=ClusterInformers(
-                self, log=log, with_preferences=True, gang_scheduler="" if behind_volcano else name
+                self,
+                log=log,
+                with_preferences=True,
+                gang_scheduler="" if behind_volcano else name,
+                with_victim_owners=True,
             ),
             settings=GangSettings(scheduler_name=name, namespace="default", **settings),
             clock=VirtualWallClock(),

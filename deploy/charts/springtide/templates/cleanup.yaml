@@ -52,6 +52,9 @@ rules:
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   - {apiGroups: [karpenter.sh], resources: [nodeclaims], verbs: [get, list, patch]}
   - {apiGroups: [cluster.x-k8s.io], resources: [machines], verbs: [get, list, patch]}
+  {{- range $group, $resources := $.Files.Get "files/suspended.json" | fromJson }}
+  - {apiGroups: [{{ quote $group }}], resources: {{ toJson $resources }}, verbs: [list, patch]}
+  {{- end }}
   # To see which servers still run.
   - {apiGroups: [apps], resources: [deployments], verbs: [list]}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: {{ $leases }}, verbs: [list]}

@@ -8,7 +8,8 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.base.annotations import ANCHOR_LABEL
+from springtide.apps.gang_scheduler.owners import scheduler_names
+from springtide.base.annotations import ANCHOR_LABEL, SUSPENDED_LABEL, UNTRACKED_LABEL
 from springtide.edge.cluster import (
     NODES,
     PODS,
@@ -17,12 +18,15 @@ from springtide.edge.cluster import (
     NotFoundError,
     ObjectRef,
     TypedResource,
+    WatchScope,
 )
 from springtide.edge.kube import KubeCluster
 from springtide.model.gang import VOLCANO_SCHEDULER
 from springtide.state.marks import CREATED_PODS, MARKS, Mark, Server, removal
 from springtide.state.shared_taints import ScaledNodes
 from springtide.wire.k8s.api_resources import ApiResource
+from springtide.wire.k8s.eviction_terms import FIELD_MANAGER, SUSPENDED_RESOURCES
+from springtide.wire.k8s.job_tracking import with_tracking
 from springtide.wire.pools.spec import Schema
 from springtide.wire.providers.metadata import LiveObject
 
@@ -53,6 +57,10 @@ class _Status(Schema, frozen=True):
     nominated_node_name: str = ""
 
 
+class _Job(LiveObject, frozen=True):
+    spec: dict[str, Any] = msgspec.field(default_factory=dict)
+
+
 class _Object(LiveObject, frozen=True):
     spec: _Spec = _Spec()
     status: _Status = _Status()
@@ -77,6 +85,26 @@ class MarkRemover(msgspec.Struct, kw_only=True):
                     await self._clean_all(resource)
             except ClusterError as error:
                 self.errors.append(str(error))
+        for resource in SUSPENDED_RESOURCES if Server.GANG in self.servers else ():
+            try:
+                await self._resume_all(resource)
+            except ClusterError as error:
+                self.errors.append(str(error))
+
+    async def _resume_all(self, resource: ApiResource) -> None:
+        served = await self.cluster.discover(resource)
+        if served is None:
+            return
+        for item in await self.cluster.list_objects(
+            served, _Job, WatchScope(labels=SUSPENDED_LABEL)
+        ):
+            if self.scheduler_name not in scheduler_names({"spec": item.spec}):
+                continue
+            meta = item.metadata
+            ref = ObjectRef(resource=served, namespace=meta.namespace, name=meta.name, uid=meta.uid)
+            with suppress(NotFoundError):
+                await self.cluster.apply(ref, {}, manager=FIELD_MANAGER)
+                self.report(f"Resumed {ref}.")
 
     async def _clean_all(self, resource: ApiResource) -> None:
         served = await self.cluster.discover(resource) if resource.is_optional else resource
@@ -152,6 +180,8 @@ def _patch(marks: Collection[Mark], item: _Object) -> tuple[dict[str, Any], list
     annotations = removal(marks, "annotation", item.metadata.annotations)
     labels = removal(marks, "label", item.metadata.labels)
     patch: dict[str, Any] = {"metadata": {"annotations": annotations, "labels": labels}}
+    if UNTRACKED_LABEL in labels and not item.metadata.deletion_timestamp:
+        patch["metadata"]["finalizers"] = with_tracking(item.metadata.finalizers)
     taints = item.spec.taints or []
     ours = [t for t in taints if removal(marks, "taint", {t["key"]: t.get("value", "")})]
     if ours:

@@ -35,7 +35,7 @@ from springtide.state.gang_cycle import (
 )
 from springtide.state.gang_evictions import published_entries
 from springtide.state.gang_policies.backed_jobs import behind_volcano
-from springtide.state.gang_policies.fatal_evictions import fatal_evictions
+from springtide.state.gang_policies.fatal_evictions import VictimOwners
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.gang_policies.gang_settings import read_settings
 from springtide.state.gang_policies.split_jobs import indexed_jobs, split_jobs
@@ -167,9 +167,9 @@ def _eviction_warnings(decoded: DecodedInput, evictions: Sequence[Eviction]) -> 
         InputProblem(
             source=decoded.sources.get(name, ""),
             object=name,
-            message=f"it would end for good: {text}",
+            message=f"it may end for good: {text}",
         )
-        for name, text in fatal_evictions(pods, decoded.workloads)
+        for name, text in VictimOwners.of_workloads(decoded.workloads).warnings(pods)
     ]
 
 

@@ -12,6 +12,7 @@ import msgspec
 
 from springtide.apps.gang_scheduler.context import GangContext
 from springtide.apps.gang_scheduler.owners import is_readable, read_owner
+from springtide.base.annotations import SUSPENDED_LABEL
 from springtide.edge.cluster import ForbiddenError
 from springtide.engine.gang_scheduler.history import History
 from springtide.model.pod import Owner
@@ -71,4 +72,7 @@ class AbsentWorkloads:
 
 
 def _is_over(entry: WorkloadEntry) -> bool:
-    return ending_of(entry) is not None or stored_state(entry).is_suspended
+    if ending_of(entry) is not None:
+        return True
+    is_ours_to_resume = SUSPENDED_LABEL in entry.workload.metadata.labels
+    return stored_state(entry).is_suspended and not is_ours_to_resume

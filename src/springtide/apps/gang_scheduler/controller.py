@@ -12,21 +12,20 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, Never
 
-import msgspec
-
 from springtide.apps.gang_scheduler.absent_workloads import AbsentWorkloads
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.apps.gang_scheduler.deletion_costs import CostWriter
+from springtide.apps.gang_scheduler.evictor import Evictor
 from springtide.apps.gang_scheduler.fault_store import FaultStore
-from springtide.apps.gang_scheduler.owners import read_owner
+from springtide.apps.gang_scheduler.job_tracking import spared_pods
 from springtide.apps.gang_scheduler.planner import Decisions, GangPlanner, PlannedBind
 from springtide.apps.gang_scheduler.pre_pulls import PrePuller
 from springtide.apps.gang_scheduler.scale_up_events import ScaleUpEvents
 from springtide.apps.gang_scheduler.start_times import StartTimes
 from springtide.apps.gang_scheduler.state_store import StateStore
 from springtide.apps.gang_scheduler.succeeded_victims import SucceededVictims
-from springtide.edge.cluster import ClusterError, ConflictError, MetadataPatch, NotFoundError
-from springtide.edge.cluster.port import NO_GRACE
+from springtide.apps.gang_scheduler.suspensions import Resumptions
+from springtide.edge.cluster import ClusterError, MetadataPatch
 from springtide.edge.json_log import log_exception
 from springtide.engine.gang_scheduler.partial_gangs import FIRST_BIND_ANNOTATION
 from springtide.model.event import RecordEvent
@@ -35,10 +34,7 @@ from springtide.model.gang_job import Eviction, Job
 from springtide.model.pod import Pod
 from springtide.runtime.events import BACKLOG_MAX, EventRecorder
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_policies.fatal_evictions import fatal_evictions
 from springtide.wire.ascend.keys import FAULT_ANNOTATION
-from springtide.wire.documents import decode
-from springtide.wire.source import InputSource
 
 PERIOD_S: Final = 1.0
 """The time between cycles while nothing changes. Fault escalation counts cycles of this length."""
@@ -46,6 +42,7 @@ PAUSE_S_MIN: Final = 0.05
 IDLE_S_MAX: Final = 30.0
 RETRY_S: Final = 2.0
 REQUESTS_MAX: Final = 32
+_EVICT: Final = "evict"
 _GROUP_VERSIONS: Final[dict[str, str]] = {GangApi.COSCHEDULING: "v1alpha1"}
 
 
@@ -69,9 +66,12 @@ class GangController(ABC):
         self._start_times = StartTimes(context.settings.config.previous_node_ttl_s)
         self._costs = CostWriter(context)
         self._victims = SucceededVictims(context, self._record_event)
+        self._evictor = Evictor(
+            context, lambda job, text: self.record(job, "EvictionEndsJob", text)
+        )
+        self._resumptions = Resumptions(context)
         self._group = asyncio.TaskGroup()
-        self._running: set[Hashable] = set()
-        self._evicted: set[tuple[str, bool]] = set()
+        self._running: set[tuple[str, Hashable]] = set()
         self._order_ns = 0
         self._planned = (-1, 0.0)
 
@@ -138,13 +138,18 @@ class GangController(ABC):
             self._group.create_task(run())
 
     def evict(self, evictions: Iterable[Eviction]) -> None:
-        """Evict pods, those of one job in order."""
+        """Start to evict the pods that are not evicted yet, job by job."""
         by_job = defaultdict(list)
         for eviction in evictions:
-            if (eviction.task.pod.uid, eviction.is_forced) not in self._evicted:
+            if (eviction.task.pod.uid, eviction.is_forced) not in self._evictor.evicted:
                 by_job[eviction.job].append(eviction)
         for key, victims in by_job.items():
-            self.start("evict", key, partial(self._evict, self.decisions.jobs[key], victims))
+            self.start(_EVICT, key, partial(self._evict, self.decisions.jobs[key], victims))
+
+    async def finish_evictions(self) -> None:
+        """Wait until no eviction is under way."""
+        while any(operation == _EVICT for operation, _ in self._running):  # noqa: ASYNC110 - rare
+            await asyncio.sleep(PAUSE_S_MIN)
 
     def annotate(self, pod: Pod, key: str, value: str | None) -> None:
         """Set or remove an annotation, unless the pod is already like that."""
@@ -190,6 +195,8 @@ class GangController(ABC):
         context, started_s = self.context, self.context.clock.monotonic_s()
         # 1. Apply the buffered events first: the cache must not change while the thread reads it.
         cache, (version, planned_s) = context.informers.flush(), self._planned
+        for uid, resume in self._resumptions.writes():
+            self.start("resume", uid, resume)
         # 2. Skip an idle, unchanged cluster, but write a status that was deferred or has failed.
         if (
             self.decisions.is_idle
@@ -221,7 +228,7 @@ class GangController(ABC):
         result = self.decisions.result
         # 5. Record the binds before any is sent, so that the next cycle cannot give their chips away.
         self.unconfirmed |= self.decisions.binds
-        self._evicted &= {(e.task.pod.uid, e.is_forced) for e in result.evictions}
+        self._evictor.evicted &= {(e.task.pod.uid, e.is_forced) for e in result.evictions}
         self._start_times.note_evictions(result.evictions, self.decisions.jobs, now_s)
         self._victims.follow(result.evictions)
         # 6. Mark the faulty pods that their own operator restarts, and unmark those of gangs that
@@ -235,7 +242,9 @@ class GangController(ABC):
         self._store.invalidate()
         self._faults.update(self.decisions)
         self._publish()
-        # 8. Evict, and bind the pods or offer their nodes to Volcano.
+        # 8. Evict, and bind the pods or offer their nodes to Volcano. Spared pods go first, or an
+        #    eviction that keeps failing would keep them untracked.
+        self._track_spared_pods()
         await self.act()
         # 9. Prepare the nodes of the gangs that still wait, and ask after those without pods
         #    and those whose victims have succeeded.
@@ -274,38 +283,14 @@ class GangController(ABC):
                 if pod.node_name:
                     self.on_bound(pod, bind)
 
-    async def _warn_if_fatal(self, job: Job, evictions: Sequence[Eviction]) -> None:
-        pods, sources = [eviction.task.pod for eviction in evictions], []
-        for owner in {pod.owner for pod in pods if pod.owner and pod.owner.kind == "Job"}:
-            if obj := await read_owner(self.context, pods[0].namespace, owner):
-                sources += [InputSource(owner.name, msgspec.json.encode(obj))]
-        for name, warning in fatal_evictions(pods, decode(sources).workloads if sources else {}):
-            self.record(job, "EvictionEndsJob", f"{name} ends for good: {warning}")
+    def _track_spared_pods(self) -> None:
+        """Share the key of the job's eviction, which must not find its pods tracked again."""
+        evicted = {uid for uid, _ in self._evictor.evicted}
+        for spared in spared_pods(self.decisions.untracked, self.decisions.jobs, evicted):
+            self.start(_EVICT, spared.key, partial(self._evictor.track, spared))
 
     async def _evict(self, job: Job, evictions: Sequence[Eviction]) -> None:
-        context, failure = self.context, None
         self.record(job, evictions[0].reason.value, f"Evicting pods: {evictions[0].message}")
-        if evictions[0].preemptor:
-            if job.minimum > 1:
-                await self._store.save_preemptions()
-            try:  # First, because the eviction changes the owner's count of failures.
-                await self._warn_if_fatal(job, evictions)
-            except ClusterError as error:
-                context.report_error("read_owner", error)
-        for eviction in evictions:
-            pod = eviction.task.pod
-            try:
-                async with self.requests:
-                    if not context.is_leader():
-                        return
-                    with suppress(NotFoundError, ConflictError):  # Already gone or replaced.
-                        if eviction.is_forced:
-                            await context.cluster.delete(ref_of(pod), grace_s=NO_GRACE)
-                        else:
-                            await context.cluster.evict(ref_of(pod))
-                        context.metrics.count_eviction(eviction.reason)
-                self._evicted.add((pod.uid, eviction.is_forced))
-            except ClusterError as error:
-                failure = error
-        if failure is not None:
-            raise failure
+        if evictions[0].preemptor and job.minimum > 1:
+            await self._store.save_preemptions()
+        await self._evictor.evict(job, evictions)

@@ -1,4 +1,4 @@
-"""Reads the Job or operator's resource that owns a pod or a PodGroup. These are not watched."""
+"""Reads the Job or operator's resource that owns a pod or a PodGroup."""
 
 from collections.abc import Iterator
 from typing import Any, Final

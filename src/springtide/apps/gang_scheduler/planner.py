@@ -8,8 +8,9 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.gang_scheduler.context import GangContext
+from springtide.apps.gang_scheduler.context import GangContext, GangSettings
 from springtide.apps.gang_scheduler.pod_group_wait import PodGroupWait
+from springtide.base.annotations import UNTRACKED_LABEL
 from springtide.edge.cluster.kinds import VOLCANO_POD_GROUPS
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
@@ -38,16 +39,20 @@ from springtide.model.gang_job import (
     after_eviction,
 )
 from springtide.model.npu import NpuNode
+from springtide.model.pod import Pod
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.backed_jobs import behind_volcano
 from springtide.state.gang_policies.contested_nodes import find_contests
+from springtide.state.gang_policies.fatal_evictions import VictimOwners
 from springtide.state.gang_policies.gang_input import GangInputBuilder
 from springtide.wire.ascend.keys import IN_PLACE_ANNOTATION
 from springtide.wire.ascend.pods import pod_annotations
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.gangs import all_groups, link_pods
+from springtide.wire.k8s.controllers.table import CLUSTER_KINDS
 from springtide.wire.k8s.gang_links import GANG_MARK, format_gang_mark
+from springtide.wire.k8s.job_owners import with_marks
 
 _CONTESTS_S: Final = 30.0
 
@@ -63,7 +68,8 @@ class PlannedBind(msgspec.Struct, frozen=True):
 class Decisions(msgspec.Struct, frozen=True, kw_only=True):
     """The outcome of a cycle. `reserved` has the future nodes of preempting pods, by uid.
 
-    `absent` has the reasons of the evicted jobs that have no pods.
+    `absent` has the reasons of the evicted jobs that have no pods. `untracked` are the pods that
+    their Job does not count, and that are not being deleted.
     """
 
     jobs: Mapping[str, Job] = {}
@@ -79,6 +85,7 @@ class Decisions(msgspec.Struct, frozen=True, kw_only=True):
     pulls: Sequence[Pull] = ()
     refused_pulls: Mapping[str, str] = {}
     absent: Mapping[str, Waiting] = {}
+    untracked: Sequence[Pod] = ()
 
 
 class GangPlanner:
@@ -88,6 +95,7 @@ class GangPlanner:
         self._context = context
         self._prepare = prepare
         self._inputs = GangInputBuilder()
+        self._owners = VictimOwners(context.informers.eviction_terms)
         self._unconfirmed: Sequence[PlannedBind] = ()
         self._partial_gangs = PartialGangs()
         self._is_first = True
@@ -124,7 +132,12 @@ class GangPlanner:
             if self._context.informers.is_served(VOLCANO_POD_GROUPS):
                 held = self.pod_group_wait.waiting(list(jobs.values()), now_s)
             planned = jobs | {key: replace(jobs[key], pending=()) for key in held}
-            gang_input = replace(gang_input, jobs=tuple(planned.values()), scale_ups=scale_ups)
+            gang_input = replace(
+                gang_input,
+                jobs=tuple(planned.values()),
+                scale_ups=scale_ups,
+                ends_job=self._owners.ends_job,
+            )
             # Behind Volcano, the nominations are Volcano's.
             if self._is_first and self._context.informers.gang_scheduler:
                 gang_input = replace(gang_input, nominations=cache.nominations)
@@ -148,6 +161,7 @@ class GangPlanner:
         for assignment in result.assignments:
             placed[assignment.job].append(assignment)
         absent = dict(absent_jobs(self.scheduler.history.evicted.homes, jobs, settings.config))
+        untracked = [pod for pod in cache.pods.values() if _is_untracked(pod, settings)]
         is_busy = result.assignments or result.waiting or result.evictions or self.is_recovering
         return Decisions(
             jobs=jobs,
@@ -163,13 +177,15 @@ class GangPlanner:
                 *self._contests,
                 *(f"{e.object}: {e.field}: {e.message}" for e in gang_input.problems),
             ),
-            is_idle=not (is_busy or unconfirmed or absent) and self._partial_gangs.is_idle,
+            is_idle=not (is_busy or unconfirmed or absent or untracked)
+            and self._partial_gangs.is_idle,
             outdated_marks=self._partial_gangs.outdated,
             npu_nodes=gang_input.npu_nodes,
             deletion_costs=self.lookahead.deletion_costs,
             pulls=self.lookahead.pulls,
             refused_pulls=self.lookahead.refused,
             absent=absent,
+            untracked=untracked,
         )
 
     @property
@@ -184,6 +200,7 @@ class GangPlanner:
         pods, groups, scheduler = decoded.pods, decoded.pod_groups, informers.gang_scheduler
         if linked := {pod.uid: pod for pod in link_pods(pods, gangs, groups, scheduler)}:
             pods = tuple([linked.get(pod.uid, pod) for pod in pods])
+        pods = _with_ray_jobs(pods, self._owners)
         return replace(
             decoded, pods=pods, pod_groups=tuple(all_groups(pods, gangs, groups, scheduler))
         )
@@ -231,6 +248,21 @@ class GangPlanner:
                 annotations[IN_PLACE_ANNOTATION] = "true"
             is_warm = has_images[assignment.task.pod.preferences.images][assignment.holding.row]
             yield PlannedBind(assignment, annotations, bool(is_warm))
+
+
+def _is_untracked(pod: Pod, settings: GangSettings) -> bool:
+    if UNTRACKED_LABEL not in pod.labels or pod.is_terminating:
+        return False
+    return pod.spec.scheduler_name == settings.scheduler_name
+
+
+def _with_ray_jobs(pods: tuple[Pod, ...], owners: VictimOwners) -> tuple[Pod, ...]:
+    """Name the job of each pod that a cluster owns, so that it is known when it gets a new cluster."""
+    jobs = {}
+    for pod in pods:
+        if pod.owner and pod.owner.kind in CLUSTER_KINDS and (terms := owners.of(pod)):
+            jobs[pod.key] = terms.key.kind, terms.key.name
+    return with_marks(pods, jobs) if jobs else pods
 
 
 def gang_mark(job: Job) -> str | None:

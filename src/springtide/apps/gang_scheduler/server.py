@@ -67,15 +67,7 @@ def standalone_service(context: GangContext, election: LeaderElectionConfig | No
         StandaloneController,
         on_leadership=partial(context.log, "leadership"),
     )
-
-    async def stop() -> None:
-        if runner.controller is not None:
-            with suppress(TimeoutError):
-                async with asyncio.timeout(DRAIN_S_MAX):
-                    await runner.controller.drain()
-        await runner.stop()
-
-    return replace(runner.service(context.metrics.registry), on_drained=stop)
+    return replace(runner.service(context.metrics.registry), on_drained=partial(_stop, runner))
 
 
 def volcano_service(context: GangContext) -> Service:
@@ -126,7 +118,18 @@ def volcano_service(context: GangContext) -> Service:
         routes=(*service.routes, *verbs),
         metrics_routes=service.routes,
         bodies_bytes_max=BODY_LIMITS.size_max,
+        on_drained=partial(_stop, runner),
     )
+
+
+async def _stop(runner: ControllerRunner[ControllerT]) -> None:
+    """Leave no gang partly bound or partly evicted."""
+    if (controller := runner.controller) is not None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(DRAIN_S_MAX):
+                await controller.drain()
+                await controller.finish_evictions()
+    await runner.stop()
 
 
 def _create_runner(

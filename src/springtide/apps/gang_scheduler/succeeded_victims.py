@@ -7,6 +7,7 @@ from typing import Any, Final
 
 from springtide.apps.gang_scheduler.context import GangContext
 from springtide.apps.gang_scheduler.owners import read_owner
+from springtide.base.annotations import UNTRACKED_LABEL
 from springtide.base.formatting import pluralize
 from springtide.engine.gang_scheduler.services import is_service
 from springtide.model.event import RecordEvent
@@ -44,7 +45,8 @@ class SucceededVictims:
         """Note a victim's final phase. The pod is often gone before a cycle could see it."""
         if not pod.is_finished or self._victims.pop(pod.uid, None) is None:
             return
-        if pod.phase == SUCCEEDED and pod.is_terminating and pod.owner:
+        is_counted = pod.is_terminating and UNTRACKED_LABEL not in pod.labels
+        if pod.phase == SUCCEEDED and is_counted and pod.owner:
             self._succeeded.setdefault(pod.owner, []).append(pod)
 
     def checks(self) -> Iterator[tuple[Owner, Callable[[], Awaitable[None]]]]:

@@ -1,8 +1,8 @@
 """`gang volcano`: steers an unmodified Volcano to the planned nodes.
 
 Whole gangs are planned from the informer cache, and the planned binds are offered to Volcano, which
-has the final say: it binds the pods, and it must evict one victim before the rest of a preemption
-is carried out. An offer that it does not take expires.
+has the final say: it binds the pods, and it must choose one victim before a preemption is carried
+out. An offer that it does not take expires.
 
 Volcano places pods without accelerators by itself, and GPU jobs that cannot be planned here. Its
 own protection of gangs is turned off, so the victims of every pod are chosen here.
@@ -27,7 +27,7 @@ from springtide.engine.gang_scheduler.backfill import is_backfilled_with_claims
 from springtide.engine.gang_scheduler.fair_share import SHORTAGES
 from springtide.engine.placement.demand import NPU_RESOURCE, accelerator_request
 from springtide.model.accelerators import accelerator_family
-from springtide.model.gang_job import EvictionReason, Job, Task, WaitReason
+from springtide.model.gang_job import Eviction, EvictionReason, Job, Task, WaitReason
 from springtide.model.npu import CHIP_RESOURCES
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
@@ -52,6 +52,8 @@ BIND_S: Final = 120.0
 """How long Volcano may take to bind a pod after its allocation was accepted."""
 EXCLUSION_S: Final = 300.0
 PLAN_WAIT_S: Final = 1.0
+EVICTION_WAIT_S: Final = 4.0
+"""Below the `extender.httpTimeout` of the example."""
 _MAY_EVICT: Final = {*SHORTAGES, WaitReason.RETURN_WAIT}
 _UNKNOWN_POD: Final = "Springtide has not seen the pod yet"
 
@@ -195,9 +197,10 @@ class VolcanoController(GangController):
         uid, evictions = request.task.uid, self.decisions.result.evictions
         if request.task.status == TaskStatus.RELEASING:
             preemptors = {e.preemptor for e in evictions if e.task.pod.uid == uid}
-            self._confirmed_victims |= {
-                e.task.pod.uid for e in evictions if e.preemptor in preemptors
-            }
+            confirmed = [e for e in evictions if e.preemptor in preemptors]
+            self._confirmed_victims |= {e.task.pod.uid for e in confirmed}
+            if confirmed:
+                await self._evict_first(confirmed)
         elif uid in self._tasks:
             self._offers[self._tasks[uid][0].key].accepted.discard(uid)
         return {"errorMessage": ""}
@@ -236,6 +239,13 @@ class VolcanoController(GangController):
         entries = (self._tasks[uid] for uid in allocated if uid in self._tasks)
         jobs = (job for job, task in entries if not is_backfilled_with_claims(task.pod))
         return {"status": all(ready >= job.minimum or _is_left_to_volcano(job) for job in jobs)}
+
+    async def _evict_first(self, evictions: Sequence[Eviction]) -> None:
+        """Volcano deletes its victim once this call returns, and the pod's job would count that."""
+        self.evict(evictions)
+        with suppress(TimeoutError):
+            async with asyncio.timeout(EVICTION_WAIT_S):
+                await self.finish_evictions()
 
     async def _find_planned(self, placed: VolcanoTask) -> tuple[Job, Task] | None:
         """Return a pending pod whose node is chosen here. Other pods cost Volcano no wait."""

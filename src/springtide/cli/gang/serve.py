@@ -124,6 +124,7 @@ async def _serve(
                     log=log,
                     with_preferences=True,
                     gang_scheduler=settings.scheduler_name if groups_workloads else "",
+                    with_victim_owners=True,
                 ),
                 settings=settings,
                 clock=MachineClock(),

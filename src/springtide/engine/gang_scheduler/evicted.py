@@ -15,7 +15,10 @@ from springtide.model.gang_job import GangConfig, GangInput, Job, WaitReason, sp
 from springtide.model.workload_record import Home, Preemption, Wanted, WorkloadRecord
 
 ABSENT_S_MAX: Final = 1200
-"""How long a workload without pods is expected back: twice the longest back-off of a Job."""
+"""How long a workload without pods is expected back: twice the longest back-off of a Job.
+
+Our evictions cause no back-off, but Volcano's and a rank's own failures do.
+"""
 
 
 class EvictedWorkloads:

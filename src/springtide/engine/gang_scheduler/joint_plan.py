@@ -19,7 +19,7 @@ from springtide.engine.gang_scheduler.reclaim import ReclaimRules
 from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Starvation, behind
-from springtide.engine.gang_scheduler.victims import Victim
+from springtide.engine.gang_scheduler.victims import Tier, Victim
 from springtide.model.gang_job import EvictionReason, Job, MissReason, Task
 
 EvictionPolicy = Callable[[Job], Sequence[EvictionReason]]
@@ -66,9 +66,9 @@ class JointPlan(msgspec.Struct, kw_only=True):
         return {victim for step in self.steps for victim in step.plan.victims}
 
     @property
-    def cost(self) -> list[tuple[tuple[bool, int, bool], int]]:
+    def cost(self) -> list[tuple[Tier, int]]:
         """Return a sort key: the lost work of each tier, the dearest tier first."""
-        work = Counter[tuple[bool, int, bool]]()
+        work = Counter[Tier]()
         for victim in self.victims:
             work[victim.cost.tier] += max(victim.cost.work, 1)
         return sorted(work.items(), reverse=True)

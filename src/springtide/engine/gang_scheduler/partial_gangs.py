@@ -58,7 +58,6 @@ class PartialGangs:
                 continue
             timeout_s = job.recovery.partial_gang_s
             is_releasing = any(task.pod.uid in released for task in job.running)
-            is_releasing |= session.history.evicted.is_half_evicted(job)
             if witnesses or is_releasing or _is_below_bound_minimum(job):
                 timeout_s = timeout_s or session.config.partial_gang_s
             if not timeout_s:

@@ -24,6 +24,7 @@ from springtide.model.gang_job import (
     EVICTED_PODS_OF,
     Assignment,
     Eviction,
+    EvictionReason,
     Job,
     Task,
     Waiting,
@@ -72,6 +73,7 @@ class Reservations:
     def observe(self, session: Session) -> None:
         """Begin a cycle: find the leaving pods, and repeat evictions that had no effect yet."""
         now_s, timeout_s = session.now_s, session.config.reservation_s
+        self._inherit_evictions(session)
         self._cancel_needless(session)
         before, self.since_s, self.leaving = self.since_s, {}, []
         self._inherit_victims(session)
@@ -115,6 +117,20 @@ class Reservations:
         if is_updated:
             return since_s + timeout_s
         return since_s + min(PROMPT_EXIT_S, timeout_s)
+
+    def _inherit_evictions(self, session: Session) -> None:
+        """Finish the eviction of a gang that an earlier leader has broken: the rest cannot work."""
+        message = "an earlier leader has evicted the rest of the gang"
+        for job in session.jobs.values():
+            if job.error or not (job.running and session.history.evicted.is_half_evicted(job)):
+                continue
+            self._broken.add(job.key)
+            for task in job.running:
+                if task.pod.uid not in self.evictions:
+                    self.since_s[task.pod.uid] = session.now_s
+                    self.evictions[task.pod.uid] = Eviction(
+                        job=job.key, task=task, reason=EvictionReason.PARTIAL_GANG, message=message
+                    )
 
     def _inherit_victims(self, session: Session) -> None:
         """Find an earlier leader's victims: in its records, or by the pods that wait for them."""

@@ -21,19 +21,25 @@ from springtide.model.gang_job import Job, Task
 _PREEMPTABLE: Final = "volcano.sh/preemptable"
 _SYSTEM_CRITICAL_PRIORITY: Final = 2_000_000_000
 
+Tier = tuple[bool, int, bool, bool]
+
 
 class EvictionCost(NamedTuple):
-    """Compared field by field. A placement that is not bound yet is the cheapest to take back."""
+    """Compared field by field. A placement that is not bound yet is the cheapest to take back.
+
+    A victim whose job may never run again `is_fatal`, and so is the last of its priority.
+    """
 
     is_running: bool
     priority: int
+    is_fatal: bool
     stops_job: bool
     work: int
 
     @property
-    def tier(self) -> tuple[bool, int, bool]:
+    def tier(self) -> Tier:
         """Return the fields that no saving of work outweighs."""
-        return self.is_running, self.priority, self.stops_job
+        return self.is_running, self.priority, self.is_fatal, self.stops_job
 
 
 class Victim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
@@ -58,8 +64,14 @@ def collect_victims(session: Session, excluded: Container[str]) -> list[Victim]:
             rows = defaultdict(list)
             for task in tasks:
                 rows[session.ledger.holdings[task.pod.uid].row].append(task)
-            is_running = any(task.pod.node_name for task in tasks)
-            cost = EvictionCost(is_running, job.priority, stops_job, lost_work(session, job, tasks))
+            running = [task.pod for task in tasks if task.pod.node_name]
+            cost = EvictionCost(
+                is_running=bool(running),
+                priority=job.priority,
+                is_fatal=any(map(session.input.ends_job, running)),
+                stops_job=stops_job,
+                work=lost_work(session, job, tasks),
+            )
             victims.append(Victim(job=job, tasks=tasks, rows=rows, cost=cost))
         if job.key in session.history.lost_ranks.losses:
             victims += _room_of_lost_ranks(session, job)
@@ -137,14 +149,18 @@ def _placeholders(session: Session, job: Job, excluded: Container[str]) -> Itera
     if rows := dict.fromkeys([holding.row for holding in kept(session, job)], ()):
         # A job cannot work without the pods that it still lacks, so this costs as much as its end.
         work = lost_work(session, job, job.tasks)
-        cost = EvictionCost(is_running=True, priority=job.priority, stops_job=True, work=work)
+        cost = EvictionCost(
+            is_running=True, priority=job.priority, is_fatal=False, stops_job=True, work=work
+        )
         yield Victim(job=job, tasks=(), rows=rows, cost=cost)
 
 
 def _room_of_lost_ranks(session: Session, job: Job) -> Iterator[Victim]:
     """Yield that room as a placement that is not bound yet: taking it loses no work."""
     if rows := dict.fromkeys([holding.row for holding in kept(session, job)], ()):
-        cost = EvictionCost(is_running=False, priority=job.priority, stops_job=True, work=0)
+        cost = EvictionCost(
+            is_running=False, priority=job.priority, is_fatal=False, stops_job=True, work=0
+        )
         yield Victim(job=job, tasks=(), rows=rows, cost=cost)
 
 

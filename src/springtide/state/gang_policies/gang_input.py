@@ -17,6 +17,7 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_policies.fatal_evictions import VictimOwners
 from springtide.state.gang_policies.gang_jobs import collect_jobs
 from springtide.state.gang_policies.gang_settings import read_settings
 from springtide.state.gang_policies.gone_pods import find_gone_pods
@@ -51,7 +52,11 @@ def build_gang_input(
     pods = with_unique_uids([*decoded.pods, *decoded.manifests], [])
     decoded = replace(decoded, pods=tuple(admitted.get(pod.uid, pod) for pod in pods))
     built = GangInputBuilder().build(decoded, state, config=config, scheduler_name=scheduler_name)
-    return replace(built, scale_ups=read_scale_ups(chain.from_iterable(decoded.events.values())))
+    return replace(
+        built,
+        scale_ups=read_scale_ups(chain.from_iterable(decoded.events.values())),
+        ends_job=VictimOwners.of_workloads(decoded.workloads).ends_job,
+    )
 
 
 class GangInputBuilder:

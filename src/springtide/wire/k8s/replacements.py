@@ -58,7 +58,7 @@ def decode_job_policy(data: msgspec.Raw) -> ReplacementPolicy:
 def _job_policy(job: schema.Job) -> ReplacementPolicy:
     if job.spec.template.spec.node_name:
         return ReplacementPolicy(is_pinned=True)
-    spec, action = job.spec, _eviction_action(job.spec.pod_failure_policy)
+    spec, action = job.spec, eviction_action(job.spec.pod_failure_policy)
     if action == "Ignore":
         return ReplacementPolicy()
     if action != "Count":
@@ -72,7 +72,7 @@ def _job_policy(job: schema.Job) -> ReplacementPolicy:
     )
 
 
-def _eviction_action(raw: msgspec.Raw) -> str:
+def eviction_action(raw: msgspec.Raw) -> str:
     """Return the worst action that a podFailurePolicy may take for an evicted pod."""
     try:
         policy = msgspec.json.decode(raw, type=_FailurePolicy | None) if is_present(raw) else None

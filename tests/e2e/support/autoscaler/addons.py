@@ -1,5 +1,7 @@
 """Starts the programs of `make addons`, and connects to a control plane from a thread."""
 
+import subprocess
+import sys
 from contextlib import contextmanager
 
 import pytest
@@ -7,6 +9,7 @@ import yaml
 
 from springtide.edge import kube
 from springtide.edge.machine import MachineClock, SeededRng
+from tests.e2e.support.autoscaler import isolate
 from tests.e2e.support.node_fleet import BackgroundLoop
 from tests.support.harness.polling import eventually
 from tools.addons.build import addon_dir
@@ -32,6 +35,14 @@ def start_kwok(plane, stages=()):
         *(f"--config={stage}" for stage in stages or default_stages),
     ]
     plane.processes.start("kwok", command, environ={"KWOK_WORKDIR": str(plane.layout.file("kwok"))})
+
+
+def isolation(plane):
+    """Return the start of a command that reaches only the API server and is not reached, or skip."""
+    isolated = [sys.executable, isolate.__file__, str(plane.layout.ports.api)]
+    if subprocess.run([*isolated, sys.executable, "-Sc", ""], check=False).returncode:
+        pytest.skip("This system does not allow network namespaces.")
+    return isolated
 
 
 def install_crds(plane, files, extra=()):

@@ -1,6 +1,6 @@
 """`python isolate.py PORT COMMAND...` runs a command in a Linux network namespace of its own.
 
-Karpenter has no option to listen on loopback only. Inside, it reaches nothing but 127.0.0.1:PORT,
+Some peers have no option to listen on loopback only. Inside, they reach nothing but 127.0.0.1:PORT,
 which a child process relays from outside until the command exits.
 """
 

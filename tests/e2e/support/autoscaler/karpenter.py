@@ -1,13 +1,8 @@
 """Real Karpenter with its kwok cloud provider."""
 
 import json
-import subprocess
-import sys
 
-import pytest
-
-from tests.e2e.support.autoscaler import isolate
-from tests.e2e.support.autoscaler.addons import addon, install_crds
+from tests.e2e.support.autoscaler.addons import addon, install_crds, isolation
 
 POOLS = "/apis/karpenter.sh/v1/nodepools"
 CLAIMS = "/apis/karpenter.sh/v1/nodeclaims"
@@ -21,9 +16,7 @@ def start_karpenter(
 ):
     """`dearer_types` has the names and resources of more instance types, by rising price."""
     program, crds = addon("karpenter")
-    isolated = [sys.executable, isolate.__file__, str(plane.layout.ports.api)]
-    if subprocess.run([*isolated, sys.executable, "-Sc", ""], check=False).returncode:
-        pytest.skip("This system does not allow network namespaces.")
+    isolated = isolation(plane)
     install_crds(plane, crds)
     plane.create(
         "/apis/karpenter.kwok.sh/v1alpha1/kwoknodeclasses",

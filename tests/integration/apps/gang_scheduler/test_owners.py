@@ -1,4 +1,4 @@
-"""What the gang scheduler reads from the owners of PodGroups and of victims."""
+"""What the gang scheduler reads from the owners of PodGroups."""
 
 from asyncio import sleep
 
@@ -62,20 +62,3 @@ async def test_enqueue_admits_only_groups_of_this_scheduler_that_can_ever_start(
     ]
     assert "all nodes have 8" in statuses["huge"]["conditions"][0]["message"]
     assert not statuses["foreign"]
-
-
-async def test_an_eviction_that_fails_a_job_is_recorded_as_a_warning():
-    objects = GangCluster("a")
-    objects.add_job("low")
-    objects.cycle()
-    pod = objects.pods["low-0"]
-    pod["metadata"]["ownerReferences"] = objects.groups["low"]["metadata"]["ownerReferences"]
-    template = {"spec": {"containers": pod["spec"]["containers"]}}
-    objects.add_job("high", spec={"priority": 1})
-    live = WithJobs(objects, "batch/v1", {"low": {"backoffLimit": 0, "template": template}})
-
-    async with live.running():
-        await sleep(5)
-
-    (warning,) = (fields for _, fields in live.logged if fields.get("reason") == "EvictionEndsJob")
-    assert "Job/default/low ends for good" in warning["message"]

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from springtide.model.npu import ASCEND_910
-from springtide.state.informers import watched_resources
+from springtide.state.informers import victim_owner_resources, watched_resources
 from springtide.wire import yaml
 from springtide.wire.k8s.api_resources import EVENTS
 from tests.support.harness.gang_cluster import GangCluster
@@ -275,15 +275,15 @@ def test_the_example_role_allows_every_watch():
     rules = yaml.load_documents(path.read_bytes(), path.name)[0].value["rules"]
 
     allowed = {
-        (rule["apiGroups"][0], name)
+        (group, name)
         for rule in rules
         if "watch" in rule["verbs"]
+        for group in rule["apiGroups"]
         for name in rule["resources"]
     }
 
-    assert allowed == {
-        (resource.group, resource.plural) for resource in (*watched_resources(), EVENTS)
-    }
+    watched = (*watched_resources(), *victim_owner_resources(), EVENTS)
+    assert allowed == {(resource.group, resource.plural) for resource in watched}
 
 
 @pytest.mark.virtual_time

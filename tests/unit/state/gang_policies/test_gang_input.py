@@ -3,6 +3,7 @@
 import json
 
 import pytest
+from msgspec.structs import replace
 
 from springtide.apps.snapshot.run import SnapshotOptions, run
 from springtide.engine.gang_scheduler.allocate import allocate
@@ -267,7 +268,8 @@ def test_the_builder_follows_changes_and_reuses_the_rest():
         state = build_cluster_state(decoded)
         inputs.append(builder.build(decoded, state))
 
-        assert inputs[-1] == build_gang_input(decoded, state)
+        anew = build_gang_input(decoded, state)
+        assert inputs[-1] == replace(anew, ends_job=inputs[-1].ends_job)
     assert inputs[0].jobs[0] is inputs[-1].jobs[0]
     assert inputs[0].npu_nodes["z"] is inputs[-1].npu_nodes["z"]
 

@@ -11,7 +11,7 @@ from springtide.apps.gang.plan import plan_gangs
 from springtide.cli.main import run
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput, decode
-from springtide.wire.k8s.controllers.gangs import decode_gangs
+from springtide.wire.k8s.controllers.gangs import decode_workload, stored_gangs
 from springtide.wire.k8s.controllers.kind import COMPLETION_INDEX
 from springtide.wire.k8s.gang_links import VOLCANO_SIZE_ANNOTATION
 from springtide.wire.source import InputSource
@@ -167,15 +167,8 @@ def test_the_annotation_of_the_example_does_not_set_the_minimum_of_gang_run():
     assert int(stated) == job["spec"]["parallelism"]
     job["spec"] |= {"completions": 5, "parallelism": 5}
 
-    (group,) = decode_gangs(json.dumps(job), "batch", "Job", "springtide-gang").groups
+    (group,) = stored_gangs(
+        decode_workload(json.dumps(job), "batch", "Job"), "springtide-gang"
+    ).groups
 
     assert group.minimum == 5
-
-
-@pytest.mark.parametrize("limit", ["backoffLimit", "backoffLimitPerIndex"])
-def test_the_remedy_for_a_fatal_eviction_does_not_complete_the_job_instead(limit):
-    problems = plan(indexed_job(3, "3", **{limit: 0}).dump()).problems
-
-    (message,) = (item.message for item in problems if "for good" in item.message)
-    assert f"raise {limit}," in message
-    assert "exit with a code other than 0" in message

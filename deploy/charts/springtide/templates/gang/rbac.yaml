@@ -7,6 +7,10 @@
   {{- range $group, $resources := $.Files.Get "files/gang-workloads.json" | fromJson }}
   - {apiGroups: [{{ quote $group }}], resources: {{ toJson $resources }}, verbs: [list, watch]}
   {{- end }}
+  # To suspend a victim while its pods end.
+  {{- range $group, $resources := $.Files.Get "files/suspended.json" | fromJson }}
+  - {apiGroups: [{{ quote $group }}], resources: {{ toJson $resources }}, verbs: [patch]}
+  {{- end }}
   - {apiGroups: [""], resources: [pods], verbs: [get, patch, delete]}
   {{- if .prePullLimit }}
   - {apiGroups: [""], resources: [pods], verbs: [create]}

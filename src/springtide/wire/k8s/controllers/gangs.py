@@ -96,11 +96,11 @@ def stored_gangs(entry: WorkloadEntry, scheduler: str) -> WorkloadGangs:
     return replace(gangs, succeeded=job.status.succeeded, parent=parent if name else None)
 
 
-def decode_gangs(data: msgspec.Raw, group: str, kind: str, scheduler: str) -> WorkloadGangs:
-    """Return the gangs of one object of a list or watch, which may lack its kind."""
+def decode_workload(data: msgspec.Raw, group: str, kind: str) -> WorkloadEntry:
+    """Decode a Job or an operator's object of a list or watch, which may lack its kind."""
     obj = (_JOB_DECODER if group == _JOB.group else _CUSTOM_DECODER).decode(data)
     key = WorkloadKey(group, kind, namespace_of(obj.metadata), obj.metadata.name)
-    return stored_gangs(WorkloadEntry(key, obj, "", obj.metadata.uid), scheduler)
+    return WorkloadEntry(key, obj, "", obj.metadata.uid)
 
 
 def link_pods(

@@ -18,6 +18,7 @@ from springtide.wire.k8s.workloads import WorkloadKey
 
 COMPLETION_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 """The annotation by which the pods of an Indexed Job are known."""
+ANY_ROLE: Final = "*"
 PLACEMENT_FIELDS: Final = frozenset(
     {"labels", "annotations", "nodeSelector", "tolerations", "schedulingGates"}
 )
@@ -260,6 +261,13 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
     # The kind of the cluster that it creates for its work, or selects.
     cluster_kind: ClassVar[str] = ""
 
+    # The gang scheduler watches it, to know what an eviction does to it.
+    has_eviction_terms: ClassVar[bool] = False
+    # Its operator counts an evicted pod as failed or succeeded, unless the job is suspended.
+    is_saved_by_suspension: ClassVar[bool] = False
+    # The field with the seconds after which it fails, even if its pods are pending.
+    deadline: ClassVar[str] = ""
+
     # The fields of its spec that cannot change.
     immutable: ClassVar[Words] = ()
     # The label in which the old and the new pods of a rollout differ.
@@ -343,6 +351,22 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
     def created_cluster(self, root: Field) -> str:
         """Return the name of the cluster that it has created for itself, or ''."""
         return ""
+
+    def eviction_endings(self, root: Field) -> Mapping[str, str]:
+        """Return why an evicted pod may end the job, with the remedy, by role or for `ANY_ROLE`."""
+        return {}
+
+    def restarts_failed_jobs(self, root: Field) -> bool:
+        """Return whether it starts again after an eviction has failed one of its Jobs."""
+        return False
+
+    def can_suspend(self, root: Field) -> bool:
+        """Return whether its operator would now accept `suspend`, and remove the pods."""
+        return self.is_saved_by_suspension
+
+    def has_stopped(self, root: Field) -> bool:
+        """Return whether its operator has acted on `suspend`."""
+        return find_condition(root, "Suspended")["status"].text() == "True"
 
     def refusal(self, name: str, root: Field) -> str:
         """Return why the operator creates no pods for a stored object, with the remedy, or ''."""

@@ -46,6 +46,8 @@ ORDERED_JOBS: Final = (
     When("spec.startupPolicy.startupPolicyOrder", ("InOrder",)),
 )
 SEQUENTIAL_JOBS: Final = (When("spec.replicatedJobs.*.dependsOn.*.status", ("Complete",)),)
+_EVICTION_FAILURES: Final = ("PodFailurePolicy", "DeadlineExceeded")
+_UNCOUNTED_RESTARTS: Final = ("RestartJobSetAndIgnoreMaxRestarts", "RestartJobAndIgnoreMaxRestarts")
 _DROPS: Final = "kubectl would remove stored values, such as completionMode; add them"
 
 
@@ -92,10 +94,15 @@ class ReplicatedJobs(WorkloadKind, frozen=True):
 
 
 class JobSet(ReplicatedJobs, frozen=True):
-    snapshot_paths: ClassVar[Words] = ("volumeClaimPolicies.templates", "volumeMounts")
+    snapshot_paths: ClassVar[Words] = (
+        "volumeClaimPolicies.templates", "volumeMounts", "failurePolicy.maxRestarts",
+        "restartsCountTowardsMax", "rules.onJobFailureReasons", "action", "FailJobSet",
+        *_UNCOUNTED_RESTARTS, *_EVICTION_FAILURES,
+    )  # fmt: skip
     snapshot_names: ClassVar[Words] = ("jobset.sigs.k8s.io/jobset-controller",)
     runs_in_turns = True
     has_complete_templates = True
+    has_eviction_terms = True
     child_kind = "Job"
     immutable: ClassVar[Words] = (
         "replicatedJobs",
@@ -103,6 +110,19 @@ class JobSet(ReplicatedJobs, frozen=True):
         "startupPolicy",
         "successPolicy",
     )
+
+    def restarts_failed_jobs(self, root: Field) -> bool:
+        """As `executeFailurePolicy`, without regard to the Jobs that a rule targets."""
+        policy = root["spec.failurePolicy"]
+        restarts = root["status.restartsCountTowardsMax"].count(0)
+        has_restart = restarts < policy["maxRestarts"].count(0)
+        for rule in policy.select("rules.*"):
+            reasons = {item.text() for item in rule.select("onJobFailureReasons.*")}
+            if reasons and reasons.isdisjoint(_EVICTION_FAILURES):
+                continue
+            action = rule["action"].text()
+            return action != "FailJobSet" and (has_restart or action in _UNCOUNTED_RESTARTS)
+        return has_restart
 
     def unstarted_part(self, root: Field, unstaffed: Container[str], jobs: Counter[str]) -> str:
         # Pods or Jobs are enough: a completed pod may be deleted, and the input may lack the Jobs.

@@ -1,6 +1,6 @@
 """The kinds that are built on Kubeflow's common job API, including MindCluster's AscendJob."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import ClassVar, Final
 
@@ -8,6 +8,7 @@ from springtide.model.pod import Owner
 from springtide.wire.k8s.controllers.desired import Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, When
 from springtide.wire.k8s.controllers.kind import (
+    ANY_ROLE,
     REPLICAS,
     Cleanup,
     GangRule,
@@ -19,6 +20,8 @@ from springtide.wire.k8s.controllers.kind import (
 
 _CLEAN_POLICIES: Final = ("All", "Running")
 _REPLICA_TYPES: Final = ("Master", "Worker", "Chief", "PS", "Evaluator", "Launcher", "Scheduler")
+_RESTARTED_BY_DEFAULT: Final = ("PyTorchJob", "PaddleJob")
+_UNDER_KUEUE: Final = "only Kueue may suspend it"
 
 
 class CommonJob(WorkloadKind, frozen=True):
@@ -60,6 +63,23 @@ class CommonJob(WorkloadKind, frozen=True):
 class KubeflowJob(CommonJob, frozen=True):
     has_kueue_integration = True
     kueue_priority_class = "spec.runPolicy.schedulingPolicy.priorityClass"
+    has_eviction_terms = True
+    is_saved_by_suspension = True
+    deadline = "spec.runPolicy.activeDeadlineSeconds"
+
+    def eviction_endings(self, root: Field) -> Mapping[str, str]:
+        """As `ReconcileJobs` and `UpdateJobStatus`, which also see pods that are being deleted."""
+        if root["spec.runPolicy.backoffLimit"].value == 0:
+            return {ANY_ROLE: f"{_UNDER_KUEUE}, and its backoffLimit is 0; raise that."}
+        default = "OnFailure" if self.kind in _RESTARTED_BY_DEFAULT else "Never"
+        endings = {}
+        specs = root[self.roles[0].path.removesuffix(".*")]
+        for role in specs.mapping():
+            if (specs[role]["restartPolicy"].text() or default) == "Never":
+                endings[role.lower()] = (
+                    f"{_UNDER_KUEUE}, and the restartPolicy of {role} is Never; use OnFailure."
+                )
+        return endings
 
     def kueue_role_order(self, roles: Sequence[str]) -> Sequence[str]:
         """The order is that of the alphabet, but an evaluator comes last."""
@@ -69,6 +89,10 @@ class KubeflowJob(CommonJob, frozen=True):
 class MpiJob(KubeflowJob, frozen=True):
     child_kind = "Job"
     named_children: ClassVar[Words] = ("Job",)
+
+    def eviction_endings(self, root: Field) -> Mapping[str, str]:
+        remedy = "let Kueue admit the preemptor too"
+        return {ANY_ROLE: f"{_UNDER_KUEUE}, and its launcher fails without its workers; {remedy}."}
 
     def parent_name(self, child: Owner) -> str:
         name, _, role = child.name.rpartition("-")

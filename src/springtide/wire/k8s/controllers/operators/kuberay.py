@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Container, Iterator, Mapping, Sequence
 from math import inf
 from typing import Any, ClassVar, Final
 
@@ -79,6 +79,7 @@ _APPLICATION_PHASES: Final = {
     "NOT_STARTED": Phase.STARTING,
     "DEPLOYING": Phase.STARTING,
 }
+_HEAD_GROUP: Final = "headgroup"
 _CLUSTER: Final = "RayCluster"
 _CLUSTER_SUFFIX: Final = re.compile(r"(-raycluster)?-[a-z0-9]{5}$")
 _ELASTIC: Final = "kueue.x-k8s.io/elastic-job"
@@ -189,6 +190,9 @@ class RayJob(ClusterOwner, frozen=True):
     child_kind = "Job"
     named_children: ClassVar[Words] = (_CLUSTER, "Job")
     cluster_kind = _CLUSTER
+    has_eviction_terms = True
+    is_saved_by_suspension = True
+    deadline = "spec.activeDeadlineSeconds"
 
     def resolve(self, root: Field, runtimes: Runtimes, caveats: list[Caveat]) -> Field:
         if root["spec.clusterSelector"].mapping():
@@ -218,6 +222,33 @@ class RayJob(ClusterOwner, frozen=True):
         if root["spec.clusterSelector"].mapping():
             return ""
         return root["status.rayClusterName"].text()
+
+    def eviction_endings(self, root: Field) -> Mapping[str, str]:
+        """Without its head, a job fails in SidecarMode at once, and otherwise after five minutes.
+
+        Only the first of these failures is retried.
+        """
+        has_retry = root["status.failed"].count(0) < root["spec.backoffLimit"].count(0)
+        if has_retry and root["spec.submissionMode"].value == "SidecarMode":
+            return {}
+        if root["spec.shutdownAfterJobFinishes"].value:
+            reason = (
+                "it cannot be suspended now, or only by Kueue; let Kueue admit the preemptor too"
+            )
+        else:
+            reason = "it cannot be suspended; set shutdownAfterJobFinishes: true"
+        return {_HEAD_GROUP: f"it loses its head, and {reason}."}
+
+    def can_suspend(self, root: Field) -> bool:
+        """As `ValidateRayJobSpec`, which fails the job, and `updateStatusToSuspendingIfNeeded`."""
+        is_valid = (
+            root["spec.shutdownAfterJobFinishes"].value and not root["spec.clusterSelector"].value
+        )
+        state = root["status.jobDeploymentStatus"].value
+        return bool(is_valid) and state in {"Initializing", "Running", "Suspending", "Suspended"}
+
+    def has_stopped(self, root: Field) -> bool:
+        return root["status.jobDeploymentStatus"].text() == "Suspended"
 
     def _spec_error(self, root: Field) -> str:
         """As `ValidateRayJobSpec`."""
@@ -444,7 +475,7 @@ def _row(
     head = RoleRule(
         f"{cluster}.headGroupSpec",
         name="head",
-        label_value="headgroup",
+        label_value=_HEAD_GROUP,
         added_labels=(("ray.io/node-type", "head"), *shared),
     )
     labels = ("ray.io/gang-scheduling-enabled", "ray.io/scheduler-name", "volcano.sh/queue-name")

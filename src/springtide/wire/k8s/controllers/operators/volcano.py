@@ -1,11 +1,12 @@
 """Volcano's Job."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from typing import ClassVar, Final
 
 from springtide.wire.k8s.controllers.desired import Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, When
 from springtide.wire.k8s.controllers.kind import (
+    ANY_ROLE,
     Count,
     EndRule,
     GangRule,
@@ -15,6 +16,14 @@ from springtide.wire.k8s.controllers.kind import (
     WorkloadKind,
 )
 
+_RETRIES: Final = 3
+_ENDING_ACTIONS: Final = ("AbortJob", "TerminateJob", "CompleteJob")
+_RESTARTS: Final = ("RestartJob", "RestartTask", "RestartPod", "RestartPartition")
+_EVICTION_EVENTS: Final = {
+    "PodEvicted": "",
+    "PodFailed": ", and an evicted pod fails unless it exits with 0",
+}
+
 
 class VolcanoJob(WorkloadKind, frozen=True):
     short_names: ClassVar[Words] = ("vcjob", "vj")
@@ -22,6 +31,11 @@ class VolcanoJob(WorkloadKind, frozen=True):
     has_volcano_spec = True
     index_label = "volcano.sh/task-index"
     numbers_pod_names = True
+    has_eviction_terms = True
+    snapshot_paths: ClassVar[Words] = (
+        "policies.events", "event", "action", "maxRetry", "retryCount", "*",
+        *_EVICTION_EVENTS, *_ENDING_ACTIONS, *_RESTARTS,
+    )  # fmt: skip
 
     @property
     def typed_name(self) -> str:
@@ -33,6 +47,33 @@ class VolcanoJob(WorkloadKind, frozen=True):
         for task in root.select("spec.tasks.*"):
             for earlier in task.select("dependsOn.name.*"):
                 yield task["name"].text(), earlier.text(), Milestone.READY
+
+    def eviction_endings(self, root: Field) -> Mapping[str, str]:
+        shared = root.select("spec.policies.*")
+        endings = {ANY_ROLE: _ending(root, shared)}
+        for task in root.select("spec.tasks.*"):
+            endings[task["name"].text()] = _ending(root, [*task.select("policies.*"), *shared])
+        return endings if any(endings.values()) else {}
+
+
+def _ending(root: Field, policies: Sequence[Field]) -> str:
+    limit = root["spec.maxRetry"].count(0) or _RETRIES
+    for event, note in _EVICTION_EVENTS.items():
+        action = _action(policies, event)
+        if action in _ENDING_ACTIONS:
+            return f"its policy for {event} is {action}{note}; use RestartJob."
+        if action in _RESTARTS and root["status.retryCount"].count(0) + 1 >= limit:
+            return f"this restart reaches its maxRetry of {limit} and fails it; raise maxRetry."
+    return ""
+
+
+def _action(policies: Sequence[Field], event: str) -> str:
+    """The first policy that matches applies."""
+    for policy in policies:
+        events = {item.text() for item in (policy["event"], *policy.select("events.*"))}
+        if event in events or "*" in events:
+            return policy["action"].text()
+    return ""
 
 
 KINDS: Final = (
