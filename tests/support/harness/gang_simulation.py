@@ -53,6 +53,14 @@ def volcano_job(name, size, *, minimum=None, annotations=None, **pod):
     return _object("batch.volcano.sh/v1alpha1", "Job", name, spec=spec)
 
 
+def pytorch_job(name, size):
+    spec = {
+        "runPolicy": {"schedulingPolicy": {"minAvailable": size}},
+        "pytorchReplicaSpecs": {"Worker": {"replicas": size, "template": _template(name, {})}},
+    }
+    return _object("kubeflow.org/v1", "PyTorchJob", name, spec=spec)
+
+
 def _template(name, annotations, **spec):
     container = {"name": "main", "image": f"{name}:1", "resources": {"limits": GPUS}}
     return {

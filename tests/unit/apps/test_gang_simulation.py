@@ -11,6 +11,7 @@ from springtide.model.gang_job import CHECKPOINT_ANNOTATION
 from tests.support.harness.gang_simulation import (
     cluster,
     indexed_job,
+    pytorch_job,
     service,
     simulated,
     volcano_job,
@@ -59,22 +60,24 @@ def test_the_first_cycle_of_a_scale_out_sees_one_pod_and_the_next_sees_all(cycle
 
 
 @pytest.mark.parametrize(
-    ("job", "delays_s", "first_batch"),
+    ("job", "delay_s", "first_batch"),
     [
-        pytest.param(indexed_job("train", 4), [80, 600], 1, id="Job"),
-        pytest.param(indexed_job("train", 4, podFailurePolicy=IGNORE), [110, 630], 1, id="policy"),
-        pytest.param(indexed_job("train", 4, backoffLimitPerIndex=9), [10, 20], 1, id="per index"),
-        pytest.param(volcano_job("train", 4), [30, 30], 4, id="Volcano"),
+        pytest.param(indexed_job("train", 4), 1, 1, id="Job"),
+        pytest.param(indexed_job("train", 4, podFailurePolicy=IGNORE), 30, 1, id="policy"),
+        pytest.param(indexed_job("train", 4, podReplacementPolicy="Failed"), 30, 1, id="Failed"),
+        pytest.param(volcano_job("train", 4), 30, 4, id="Volcano"),
+        pytest.param(pytorch_job("train", 4), 30, 4, id="suspended"),
     ],
 )
 @pytest.mark.exhaustive
 def test_an_evicted_job_gets_pods_when_its_controller_would_create_them(
-    cycles, job, delays_s, first_batch
+    cycles, job, delay_s, first_batch
 ):
     simulated(*cluster(4), service(0, 1, 0, 1), job)
 
     seen = cycles.of("train")
-    for evicted_s, delay_s in zip(cycles.evicted_s, delays_s, strict=True):
+    assert len(cycles.evicted_s) == 2
+    for evicted_s in cycles.evicted_s:
         at_s = min(at_s for at_s in seen if at_s > evicted_s and seen[at_s].tasks)
         assert (at_s - evicted_s, len(seen[at_s].pending)) == (delay_s, first_batch)
         assert len(seen[at_s].terminating) == (4 if delay_s < 30 else 0)

@@ -1,6 +1,10 @@
-"""When a simulated workload's pods are created, and how long deleted ones stay."""
+"""When a simulated workload's pods are created, and how long deleted ones stay.
 
-from collections import Counter
+No Job backs off. The scheduler keeps its evictions out of a Job's count of failures, and the
+baseline stands for a set-up that suspends the Job, as Kueue does. A RayJob or a Kubeflow job is
+suspended until its pods are gone, which gives the default rules.
+"""
+
 from collections.abc import Mapping, Sequence
 from math import inf
 from typing import Final
@@ -24,9 +28,6 @@ from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 _DEFAULT_GRACE_S: Final = 30
 _GRACE_S_MAX: Final = 365 * 24 * 3600
 """Longer than any simulation, and short enough to give a valid date."""
-_BACKOFF_S: Final = 10
-_BACKOFF_S_MAX: Final = 600
-"""The Job controller's `DefaultJobPodFailureBackOff` and `MaxJobPodFailureBackOff`."""
 _LATER_BATCHES_S: Final = 1
 """Batches of 2, 4, 8... pods each take one round trip, so the next cycle sees them all."""
 _VOLCANO_GROUP: Final = "batch.volcano.sh"
@@ -46,8 +47,6 @@ class ControllerRules(msgspec.Struct, frozen=True, kw_only=True):
     creates_pod_group: bool = False
     starts_slowly: bool = False
     replaces_terminating: bool = False
-    backs_off: bool = False
-    counts_per_index: bool = False
 
 
 def rules_of(pod: Pod, workloads: Mapping[WorkloadKey, WorkloadEntry]) -> ControllerRules:
@@ -64,16 +63,14 @@ def rules_of(pod: Pod, workloads: Mapping[WorkloadKey, WorkloadEntry]) -> Contro
         return replace(rules, creates_pod_group=True)
     if pod.owner.kind not in _JOB_KINDS:
         return rules
-    rules = replace(rules, starts_slowly=True, replaces_terminating=True, backs_off=True)
+    rules = replace(rules, starts_slowly=True, replaces_terminating=True)
     if entry is None or not isinstance(entry.workload, schema.Job):
         return rules
     spec = entry.workload.spec
-    return replace(
-        rules,
-        # As `onlyReplaceFailedPods` in the Job controller.
-        replaces_terminating=not spec.pod_failure_policy,
-        counts_per_index=spec.backoff_limit_per_index is not None,
-    )
+    # As `onlyReplaceFailedPods` in the Job controller.
+    if spec.pod_failure_policy or spec.pod_replacement_policy == "Failed":
+        return replace(rules, replaces_terminating=False)
+    return rules
 
 
 def _template_grace_s(entry: WorkloadEntry) -> int:
@@ -95,8 +92,6 @@ class PodController:
         self._rules = rules
         self._rng = rng
         self._terminating: list[tuple[Pod, int]] = []
-        self._failures = Counter[str]()
-        self._retry_s: dict[str, int] = {}
         self._later_batches_s = 0
 
     def sync(self, wanted: Sequence[Pod], now_s: int) -> bool:
@@ -116,22 +111,13 @@ class PodController:
         return has_fewer or bool(batch)
 
     def evict(self, key: str, now_s: int) -> None:
-        """Delete a pod behind the controller's back. A Job counts it as failed."""
-        gone_s = self._delete(key, now_s)
+        """Delete a pod behind the controller's back."""
+        self._delete(key, now_s)
         self.missing += 1
-        if self._rules.backs_off:
-            # As `getRemainingTimeForFailuresCount`. Only a pod that succeeds resets the count.
-            scope = self._backoff_scope(key)
-            failed_s = now_s if self._rules.replaces_terminating else gone_s
-            delay_s = min(_BACKOFF_S << self._failures[scope], _BACKOFF_S_MAX)
-            self._retry_s[scope] = failed_s + delay_s
-            self._failures[scope] += 1
 
     def complete(self) -> None:
         """End the job. Pods that succeed free their devices at once."""
         self.pods.clear()
-        self._failures.clear()
-        self._retry_s.clear()
 
     def visible_pods(self) -> list[Pod]:
         """Return the pods that the scheduler sees, including those that terminate."""
@@ -146,34 +132,26 @@ class PodController:
         """Return when a pod vanishes or may be created, if demand stays as it is."""
         times = [at_s for _, at_s in self._terminating]
         if self.missing:
-            times += [self._later_batches_s, *self._retry_s.values()]
+            times.append(self._later_batches_s)
         return min((at_s for at_s in times if at_s > now_s), default=inf)
 
     def _next_batch(self, wanted: Sequence[Pod], now_s: int) -> list[Pod]:
         taken = set(self.pods)
         if not self._rules.replaces_terminating:
             taken.update(pod.key for pod, _ in self._terminating)
-        batch = [
-            pod
-            for pod in wanted
-            if pod.key not in taken and self._retry_s.get(self._backoff_scope(pod.key), 0) <= now_s
-        ]
+        batch = [pod for pod in wanted if pod.key not in taken]
         # As `slowStartBatch`. The pods at the start stand for a cluster that already runs.
         if batch and self._rules.starts_slowly and now_s not in {START_S, self._later_batches_s}:
             self._later_batches_s = now_s + _LATER_BATCHES_S
             return batch[:1]
         return batch
 
-    def _backoff_scope(self, key: str) -> str:
-        return key if self._rules.counts_per_index else ""
-
-    def _delete(self, key: str, now_s: int) -> int:
-        """Return when the pod is gone. The API server removes one without a node at once."""
+    def _delete(self, key: str, now_s: int) -> None:
+        """Begin a pod's grace period. The API server removes a pod without a node at once."""
         pod = self.pods.pop(key)
         if not pod.node_name:
-            return now_s
+            return
         grace_s = self._rules.grace_s if pod.grace_s is None else pod.grace_s
         gone_s = now_s + min(max(grace_s, 0), _GRACE_S_MAX)
         deleted = replace(pod, is_terminating=True, deleted=format_timestamp(gone_s))
         self._terminating.append((deleted, gone_s))
-        return gone_s

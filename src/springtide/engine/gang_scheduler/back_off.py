@@ -1,5 +1,6 @@
-"""Keeps an evicted gang's turn while its Job backs off, for up to ten minutes without pods.
+"""Keeps an evicted gang's turn while its Job has no pods.
 
+A Job may wait for its old pods to end, or back off for up to ten minutes after failures of its own.
 If the gang would fit now, the later jobs of its queue stay off the nodes that it would get.
 A gang that would not fit keeps nothing.
 """

@@ -102,6 +102,7 @@ class JobSpec(ApiStruct, frozen=True):
     backoff_limit: int | None = None
     backoff_limit_per_index: int | None = None
     pod_failure_policy: Raw = ABSENT
+    pod_replacement_policy: str = ""
     scheduling: Raw = ABSENT
     completion_mode: str = ""
     managed_by: str | None = None
