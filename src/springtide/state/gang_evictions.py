@@ -1,8 +1,19 @@
-"""What the gang scheduler has published of its victims. This module does not load the scheduler."""
+"""What the gang scheduler has published of itself and its victims. This module does not load the scheduler."""
 
+from springtide.model.gang import VOLCANO_SCHEDULER
 from springtide.state.present import present_s
 from springtide.wire.documents import DecodedInput
 from springtide.wire.gang_records import CacheEntry, StoredEviction
+
+
+def is_volcano(decoded: DecodedInput, scheduler: str) -> bool:
+    """Return whether a scheduler name is Volcano's, and `gang run` has not taken that name."""
+    if scheduler != VOLCANO_SCHEDULER:
+        return False
+    for records in decoded.gang_records:
+        if records.scheduler == scheduler and records.binds and present_s(decoded) < records.binds:
+            return False
+    return True
 
 
 def published_entries(

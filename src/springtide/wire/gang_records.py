@@ -67,7 +67,8 @@ class CacheEntry(msgspec.Struct, frozen=True, omit_defaults=True):
 class PublishedRecords(msgspec.Struct, frozen=True, omit_defaults=True):
     """Void from the Unix time `expires`, so that a scheduler that is gone holds no node.
 
-    `namespace` is that of the ConfigMap from which they were read.
+    `namespace` is that of the ConfigMap from which they were read. `gang run` also says until when
+    it `binds` the pods of that scheduler name itself, so that a reader need not take it for Volcano.
     """
 
     version: Literal[1]
@@ -75,6 +76,7 @@ class PublishedRecords(msgspec.Struct, frozen=True, omit_defaults=True):
     expires: float
     entries: tuple[CacheEntry, ...]
     namespace: str = ""
+    binds: float = 0
 
 
 def rounded(unix_s: float) -> float:
@@ -87,12 +89,17 @@ def encode_cache(entries: Iterable[CacheEntry]) -> str:
     return msgspec.json.encode(tuple(_fitting(useful, CACHE_BYTES_MAX))).decode()
 
 
-def encode_published(entries: Iterable[CacheEntry], scheduler: str, now_s: float) -> str:
+def encode_published(
+    entries: Iterable[CacheEntry], scheduler: str, now_s: float, *, is_behind_volcano: bool
+) -> str:
     """Return the entries of the workloads that are evicted, were the last time, or lack ranks."""
     useful = (entry for entry in entries if entry.eviction or entry.streak or entry.kept)
     victims = tuple(_fitting(useful, EVICTED_BYTES_MAX))
-    expires = rounded(now_s) + _ROUNDING_S if victims else 0
-    return msgspec.json.encode(PublishedRecords(1, scheduler, expires, victims)).decode()
+    until_s = rounded(now_s) + _ROUNDING_S
+    records = PublishedRecords(1, scheduler, until_s if victims else 0, victims)
+    if not is_behind_volcano:
+        records = replace(records, binds=until_s)
+    return msgspec.json.encode(records).decode()
 
 
 def is_gang_status(config_map: Mapping[str, Any]) -> bool:

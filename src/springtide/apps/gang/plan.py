@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from springtide.apps.gang.report import EvictionReport, GangPlanReport, JobReport, RankReport
 from springtide.base.formatting import format_age
 from springtide.engine.gang_scheduler.policy import InvalidJobError
-from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.gang_job import (
     NO_RANK,
     Assignment,
@@ -33,7 +33,7 @@ from springtide.state.gang_cycle import (
     next_cycle,
     split_nominations,
 )
-from springtide.state.gang_evictions import published_entries
+from springtide.state.gang_evictions import is_volcano, published_entries
 from springtide.state.gang_policies.backed_jobs import behind_volcano
 from springtide.state.gang_policies.fatal_evictions import VictimOwners
 from springtide.state.gang_policies.gang_input import build_gang_input
@@ -72,9 +72,9 @@ def plan_gangs(
     # A scheduler evicts only its own pods, so each has its own cycle.
     for name in _scheduler_names(decoded, state):
         gang_input = build_gang_input(decoded, state, scheduler_name=name)
-        if name == VOLCANO_SCHEDULER:
+        if is_volcano(decoded, name):
             gang_input = behind_volcano(gang_input, decoded)
-        settings = read_settings(decoded.config_maps, is_volcano=name == VOLCANO_SCHEDULER)
+        settings = read_settings(decoded.config_maps, is_volcano=is_volcano(decoded, name))
         cycle = next_cycle(
             replace(gang_input, nominations=nominations),
             state,

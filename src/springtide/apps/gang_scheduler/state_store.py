@@ -109,8 +109,9 @@ class StateStore:
         }
         entries = list(stored_entries(self._history, waits))
         name, now_s = context.settings.scheduler_name, context.wall_clock.unix_s()
-        published = {EVICTED_KEY: encode_published(entries, name, now_s)}
-        self._desired[STATUS_KEY] = self._desired[STATUS_KEY] | published
+        is_behind_volcano = not context.informers.gang_scheduler
+        published = encode_published(entries, name, now_s, is_behind_volcano=is_behind_volcano)
+        self._desired[STATUS_KEY] = self._desired[STATUS_KEY] | {EVICTED_KEY: published}
         if context.settings.persists_cache:
             self._desired[CACHE_KEY] = {CACHE_KEY: encode_cache(entries)}
 

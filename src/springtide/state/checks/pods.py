@@ -33,6 +33,7 @@ from springtide.state.checks.gap import Gap
 from springtide.state.checks.volumes import VolumeChecks
 from springtide.state.devices.config_keys import REMEDY, unsupported_resources
 from springtide.state.extenders.classification import classify_extenders
+from springtide.state.gang_evictions import is_volcano
 from springtide.state.gangs.definition import GangDefinition, define_gangs
 from springtide.state.pod_owners import PodOwners
 from springtide.state.pods import template_key
@@ -212,14 +213,19 @@ class PodChecks:
             )
 
     def _volcano_dra_gaps(self, pod: Pod) -> Iterator[Gap]:
-        """This is not certain, because `gang run` may have taken Volcano's name."""
+        """This is not certain, because the input may lack the status of a `gang run` with that name."""
         if pod.spec.scheduler_name != VOLCANO_SCHEDULER or pod.node_name:
             return
-        if names := extended_names(pod.spec).intersection(self._without_plugin):
+        names = extended_names(pod.spec).intersection(self._without_plugin)
+        if names and self._has_volcano:
             yield Gap(
                 f"only a DeviceClass supplies its {min(names)}, and Volcano starts no such pod.",
                 remedy="Let it name a ResourceClaimTemplate instead.",
             )
+
+    @cached_property
+    def _has_volcano(self) -> bool:
+        return is_volcano(self._decoded, VOLCANO_SCHEDULER)
 
     @cached_property
     def _without_plugin(self) -> Collection[str]:

@@ -17,6 +17,7 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
 from springtide.state.cluster_state import ClusterState
+from springtide.state.gang_evictions import is_volcano
 from springtide.state.gang_policies.fatal_evictions import VictimOwners
 from springtide.state.gang_policies.gang_jobs import collect_jobs
 from springtide.state.gang_policies.gang_settings import read_settings
@@ -83,7 +84,8 @@ class GangInputBuilder:
         problems: list[InputProblem] = []
         if config is None:
             settings = read_settings(
-                decoded.config_maps, is_volcano=_is_volcano(scheduler_name, state)
+                decoded.config_maps,
+                is_volcano=_has_volcano_settings(decoded, scheduler_name, state),
             )
             config = settings.config or GangConfig()
             problems += settings.problems
@@ -139,12 +141,12 @@ class GangInputBuilder:
         )
 
 
-def _is_volcano(scheduler_name: str, state: ClusterState) -> bool:
+def _has_volcano_settings(decoded: DecodedInput, scheduler_name: str, state: ClusterState) -> bool:
     """Return whether Volcano's settings apply. Without a scheduler's name, the pending pods decide."""
     if scheduler_name:
-        return scheduler_name == "volcano"
+        return is_volcano(decoded, scheduler_name)
     names = {pod.spec.scheduler_name for pod in state.snapshot.pending}
-    return "volcano" in names and GANG_SCHEDULER not in names
+    return GANG_SCHEDULER not in names and any(is_volcano(decoded, name) for name in names)
 
 
 def _node_entry(

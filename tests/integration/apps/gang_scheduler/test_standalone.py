@@ -11,6 +11,7 @@ from springtide.edge.cluster import ClusterTimeoutError
 from springtide.model.gang_job import GangConfig
 from springtide.model.npu import ASCEND_910
 from springtide.wire.documents import decode
+from springtide.wire.gang_records import decode_published
 from springtide.wire.k8s.gang_links import GANG_ANNOTATION, GANG_SIZE_ANNOTATION
 from springtide.wire.source import InputSource
 from tests.support.fakes.cloud import Pool
@@ -258,3 +259,15 @@ async def test_two_groups_of_one_owner_each_keep_their_home():
             await sleep(2)
 
     assert live.placement() == homes
+
+
+@pytest.mark.virtual_time
+@pytest.mark.parametrize("behind_volcano", [False, True])
+async def test_the_status_of_an_idle_scheduler_keeps_saying_whether_it_binds(behind_volcano):
+    live = LiveGangs(GangCluster("a"))
+
+    async with live.running(behind_volcano=behind_volcano) as context:
+        await sleep(1500)
+        (records,) = decode_published(live.get("volcano-status", "ConfigMap"))
+
+        assert (records.binds > context.wall_clock.unix_s()) != behind_volcano

@@ -8,14 +8,18 @@ import pytest
 from bench.dra_forms import Form
 from springtide.apps.doctor.scheduler_checks import check_schedulers, check_volcano_claims
 from springtide.apps.ui.gangs import GangTracker
+from springtide.base.timestamps import parse_timestamp
 from springtide.cli.main import run
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput, decode
+from springtide.wire.gang_records import encode_published
 from springtide.wire.source import InputSource
 from tests.support.builders.queued_jobs import queue
+from tests.support.builders.statuses import at
 from tests.support.harness import gang_simulation
 from tests.support.harness.dra_gangs import DRA_FORMS, DraGangCluster, twin_of
+from tests.support.harness.gang_cluster import config_map
 from tests.support.harness.reports import Reports
 from tests.unit.cli.why.test_gang_scheduler import (
     BUSY,
@@ -76,12 +80,27 @@ def test_the_devices_of_a_held_node_are_not_free_for_other_pods(form, is_held, f
     assert [state.tables.ledger.names[row] for row in rows] == free
 
 
+def volcano_status(*, is_behind_volcano=False, age_s=0):
+    now_s = parse_timestamp(at(0)) - age_s
+    records = encode_published((), "volcano", now_s, is_behind_volcano=is_behind_volcano)
+    return config_map("kube-system", "volcano-status", {"evicted": records})
+
+
 @each_form
-@pytest.mark.parametrize(("scheduler", "evictions"), [(GANG, 2), ("volcano", 0)])
+@pytest.mark.parametrize(
+    ("scheduler", "statuses", "evictions"),
+    [
+        (GANG, [], 2),
+        ("volcano", [], 0),
+        ("volcano", [volcano_status()], 2),
+        ("volcano", [volcano_status(is_behind_volcano=True)], 0),
+        ("volcano", [volcano_status(age_s=3600)], 0),
+    ],
+)
 def test_gang_plan_evicts_for_dra_devices_unless_volcano_is_the_scheduler(
-    tmp_path, capsys, form, scheduler, evictions
+    tmp_path, capsys, form, *, scheduler, statuses, evictions
 ):
-    items, path = twin_of([*BUSY, new_job()], form), tmp_path / "dump.json"
+    items, path = twin_of([*BUSY, new_job(), *statuses], form), tmp_path / "dump.json"
     path.write_text(json.dumps({"kind": "List", "items": items}).replace(GANG, scheduler))
 
     run(["gang", "plan", "-f", str(path), "-o", "json"])
@@ -98,6 +117,14 @@ def test_why_promises_no_start_to_a_backed_pod_of_volcano(tmp_path, capsys, form
     code, text = Reports(tmp_path, capsys).text("why", objects)
 
     assert bool(code) == ("Volcano starts no such pod" in text) == (form is Form.BACKED)
+
+
+def test_why_promises_a_start_to_a_backed_pod_if_gang_run_has_the_name_volcano(tmp_path, capsys):
+    objects = [*NODES, queue("default", 16), new_job(scheduler="volcano"), volcano_status()]
+
+    code, text = Reports(tmp_path, capsys).text("why", twin_of(objects, Form.BACKED))
+
+    assert code == 0, text
 
 
 @each_form
