@@ -127,6 +127,13 @@ class MemoryCluster:
         await self.patch_object(target, _replacing(earlier, fields))
         self.store.applied[target.uid, manager] = fields
 
+    async def list_objects(self, resource, schema, scope=ALL_OBJECTS):
+        key = _group_resource(resource.group, resource.plural)
+        if key not in self.store.objects:
+            raise NotServedError(f"{resource.name} are not served")
+        objects = self.store.list_objects(key)
+        return [msgspec.json.decode(_raw(o), type=schema) for o in objects if _is_in(scope, o)]
+
     async def set_finalizers(self, target: ObjectRef, finalizers: Sequence[str]) -> str:
         patch = {"metadata": {"finalizers": list(finalizers), **_identity(target)}}
         with _translate_errors(target):
