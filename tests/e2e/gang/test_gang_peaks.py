@@ -14,6 +14,7 @@ from tests.support.harness.polling import eventually
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(400)]
 JOBS = "/apis/batch/v1/namespaces/default/jobs"
+ADMISSION = "/apis/admissionregistration.k8s.io/v1"
 SETTINGS = "configurations: [{name: init-params, arguments: {return-hold: 24h}}]"
 
 
@@ -96,8 +97,30 @@ def test_one_scale_out_evicts_only_the_gang_that_is_enough(cluster, run):
     assert not any(cluster.nodes_of("large"))
 
 
-def test_a_home_is_kept_during_a_back_off_and_across_a_crash(cluster):
+def deny_pods(plane, app):
+    """Keep a job without pods, as a back-off does. Return the path whose deletion ends that."""
+    pods = {
+        "apiGroups": [""],
+        "apiVersions": ["v1"],
+        "operations": ["CREATE"],
+        "resources": ["pods"],
+    }
+    matches = {"resourceRules": [pods], "objectSelector": {"matchLabels": {"app": app}}}
+    policy = {"matchConstraints": matches, "validations": [{"expression": "false"}]}
+    binding = {"policyName": app, "validationActions": ["Deny"]}
+    plane.create(
+        f"{ADMISSION}/validatingadmissionpolicies", {"metadata": {"name": app}, "spec": policy}
+    )
+    plane.create(
+        f"{ADMISSION}/validatingadmissionpolicybindings",
+        {"metadata": {"name": app}, "spec": binding},
+    )
+    return f"{ADMISSION}/validatingadmissionpolicybindings/{app}"
+
+
+def test_a_home_is_kept_while_its_job_has_no_pods_and_across_a_crash(cluster):
     home = cluster.nodes_of("large")
+    denial = deny_pods(cluster.plane, "large")
     cluster.scale("chat", 7)
     eventually(
         lambda: cluster.report("gang", "status"),
@@ -113,8 +136,9 @@ def test_a_home_is_kept_during_a_back_off_and_across_a_crash(cluster):
         lambda: cluster.report("gang", "status"),
         lambda text: "reserved for the evicted job default/large" in text,
     )
-    assert not cluster.pods("large"), "the back-off ended too soon to show anything"
+    assert not cluster.pods("large")
 
+    cluster.plane.request("DELETE", denial)
     eventually(lambda: cluster.nodes_of("large"), home.__eq__, timeout_s=180)
 
     assert cluster.nodes_of("newcomer") == [None, None]

@@ -171,7 +171,9 @@ def example_job(cluster, name):
 
 def test_the_job_of_the_example_is_evicted_whole_and_resumes(cluster, plane, job):
     cluster.use_nodes(*GPU_NODES[:2])
-    plane.create(BATCH_JOBS, example_job(cluster, job))
+    manifest = example_job(cluster, job)
+    manifest["spec"]["backoffLimit"] = 0
+    plane.create(BATCH_JOBS, manifest)
     home = cluster.wait(job, 2)
     assert "group-min-member" not in cluster.report("doctor")
 
@@ -180,7 +182,8 @@ def test_the_job_of_the_example_is_evicted_whole_and_resumes(cluster, plane, job
     cluster.wait("infer", 1)
     cluster.wait(job, 0)
     cluster.scale("infer", 0)
-    eventually(lambda: cluster.nodes_of(job), lambda nodes: nodes == home, timeout_s=120)
+    eventually(lambda: cluster.nodes_of(job), lambda nodes: nodes == home, timeout_s=15)
+    assert "failed" not in plane.request("GET", f"{BATCH_JOBS}/{job}")["status"]
 
 
 def test_doctor_names_a_job_without_a_minimum_only_behind_volcano(cluster, plane, job):

@@ -7,7 +7,7 @@ import urllib.request
 from contextlib import contextmanager, suppress
 
 from springtide.base.timestamps import format_timestamp
-from springtide.edge.machine import MachineClock
+from springtide.edge.machine import MachineWallClock
 from tests.support.fakes.kubernetes.behavior import EXIT_CODE, STOP_S
 
 _STATUS_PATCH = "application/strategic-merge-patch+json"
@@ -87,7 +87,7 @@ class StoppingKubelets:
 
 
 def _now():
-    return format_timestamp(MachineClock().unix_s())
+    return format_timestamp(MachineWallClock().unix_s())
 
 
 def pod_path(pod):

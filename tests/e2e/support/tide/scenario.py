@@ -72,9 +72,6 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
         if not self.outlasts_scale_down:
             return DEFAULT_SCALE_DOWN_DELAY_S
         delay_s = 8
-        if not self.can_buy:
-            # The Job controller's back-off cannot be shortened, and until it ends no pod holds a node.
-            delay_s += 10 * 2 ** (self.ranks - 1)
         if self.killed == "gang":
             delay_s += FAILOVER_S
         return delay_s
