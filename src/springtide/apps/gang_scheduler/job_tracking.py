@@ -14,14 +14,19 @@ from msgspec.structs import replace
 
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.edge.cluster import PODS, ConflictError, NotFoundError, TypedResource
-from springtide.model.gang_job import Job
-from springtide.model.pod import Pod
+from springtide.model.gang_job import Job, Waiting, WaitReason
+from springtide.model.pod import Owner, Pod
 from springtide.state.gangs.definition import SUCCEEDED
 from springtide.wire.k8s.job_tracking import Patch, TrackedPod, track_patch, untrack_patch
 
 _TRACKED_POD: Final = TypedResource(PODS, msgspec.json.Decoder(TrackedPod).decode)
 _VOLCANO_JOB_LABEL: Final = "volcano.sh/job-name"
 _TRIES_MAX: Final = 5
+RECOUNT_S: Final = 30
+"""At its default rate, the Job controller deletes 600 pods in this time."""
+_RECOUNTING: Final = Waiting(
+    WaitReason.NOT_ENOUGH_PODS, "the Job has yet to count pods that have succeeded"
+)
 
 
 class SparedPods(NamedTuple):
@@ -30,6 +35,30 @@ class SparedPods(NamedTuple):
     key: str
     pods: Sequence[Pod]
     counts_failures: bool = True
+
+
+class RecountWait:
+    """Holds back the pods with which a Job has replaced untracked pods that succeeded.
+
+    The Job deletes them once it has counted the successes. Until then they would repeat the work.
+    """
+
+    def __init__(self) -> None:
+        self._until_s: dict[Owner | None, float] = {}
+
+    def waiting(
+        self, untracked: Iterable[Pod], jobs: Iterable[Job], now_s: float
+    ) -> dict[str, Waiting]:
+        """Return the jobs that must not be planned yet, by key."""
+        self._until_s = {owner: at_s for owner, at_s in self._until_s.items() if now_s < at_s}
+        for pod in untracked:
+            if pod.phase == SUCCEEDED:
+                self._until_s[pod.owner] = now_s + RECOUNT_S
+        return {
+            job.key: _RECOUNTING
+            for job in jobs
+            if job.pending and job.pending[0].pod.owner in self._until_s
+        }
 
 
 def is_job_pod(pod: Pod) -> bool:

@@ -9,6 +9,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.gang_scheduler.context import GangContext, GangSettings
+from springtide.apps.gang_scheduler.job_tracking import RecountWait
 from springtide.apps.gang_scheduler.pod_group_wait import PodGroupWait
 from springtide.base.annotations import UNTRACKED_LABEL
 from springtide.edge.cluster.kinds import VOLCANO_POD_GROUPS
@@ -98,6 +99,7 @@ class GangPlanner:
         self._owners = VictimOwners(context.informers.eviction_terms)
         self._unconfirmed: Sequence[PlannedBind] = ()
         self._partial_gangs = PartialGangs()
+        self._recount_wait = RecountWait()
         self._is_first = True
         self._contests: list[str] = []
         self._contests_s = -inf
@@ -118,6 +120,7 @@ class GangPlanner:
         """Run a cycle. `unconfirmed` binds keep their chips, although their pods look pending."""
         cache, settings = self._context.informers.cache, self._context.settings
         self._unconfirmed = unconfirmed
+        untracked = [pod for pod in cache.pods.values() if _is_untracked(pod, settings)]
         with cache.open(clock=self._context.clock, groups=()) as state:
             decoded = self._input()
             gang_input = self._inputs.build(
@@ -128,9 +131,9 @@ class GangPlanner:
             jobs = {
                 job.key: self._adjust(job, state) if job.pending else job for job in gang_input.jobs
             }
-            held = {}
+            held = self._recount_wait.waiting(untracked, jobs.values(), now_s)
             if self._context.informers.is_served(VOLCANO_POD_GROUPS):
-                held = self.pod_group_wait.waiting(list(jobs.values()), now_s)
+                held |= self.pod_group_wait.waiting(list(jobs.values()), now_s)
             planned = jobs | {key: replace(jobs[key], pending=()) for key in held}
             gang_input = replace(
                 gang_input,
@@ -161,7 +164,6 @@ class GangPlanner:
         for assignment in result.assignments:
             placed[assignment.job].append(assignment)
         absent = dict(absent_jobs(self.scheduler.history.evicted.homes, jobs, settings.config))
-        untracked = [pod for pod in cache.pods.values() if _is_untracked(pod, settings)]
         is_busy = result.assignments or result.waiting or result.evictions or self.is_recovering
         return Decisions(
             jobs=jobs,

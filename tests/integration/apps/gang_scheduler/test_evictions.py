@@ -2,15 +2,19 @@
 
 from asyncio import Event, sleep
 
+import msgspec
 import pytest
 
 from springtide.apps.cleanup.objects import MarkRemover
+from springtide.apps.gang_scheduler.job_tracking import RECOUNT_S
 from springtide.apps.gang_scheduler.suspensions import SUSPENSION_S_MAX
 from springtide.base.annotations import SUSPENDED_LABEL, UNTRACKED_LABEL
 from springtide.edge.cluster import ForbiddenError
+from springtide.edge.cluster.kinds import ALL_OBJECTS
 from springtide.state.marks import Server
 from springtide.state.shared_taints import ScaledNodes
 from springtide.wire.k8s.job_tracking import TRACKING_FINALIZER
+from tests.support.fakes.object_store import matches
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.gang_service import RESOURCES, LiveGangs
 from tests.support.harness.victim_owners import IN_QUEUE, job, own, pytorch_job
@@ -42,6 +46,10 @@ class Victims(LiveGangs):
 
     async def discover(self, resource):
         return resource if (resource.group, resource.plural) in self.store.objects else None
+
+    async def list_objects(self, resource, schema, scope=ALL_OBJECTS):
+        stored = self.store.list_objects((resource.group, resource.plural))
+        return [msgspec.convert(obj, schema) for obj in stored if matches(scope.labels, "", obj)]
 
     def peak(self):
         self.submit("high", spec={"priority": 1})
@@ -160,6 +168,25 @@ async def test_a_new_leader_counts_the_pods_that_are_spared(phase):
         await sleep(3)
 
     assert (live.tracked(), live.labeled(), live.leaving()) == (RANKS, [], [])
+
+
+async def test_the_replacement_of_an_uncounted_success_waits_for_its_job_to_delete_it():
+    live = Victims(job())
+    await live.die_in_an_eviction()
+    live.remove("high-0")
+    live.change("low-0", {"status": {"phase": "Succeeded"}})
+    again = GangCluster()
+    again.add_job("low", 1)
+    own(again, "low", job())
+    again.pods["low-0"]["metadata"]["name"] = "again"
+    live.create(again)
+
+    async with live.running():
+        await sleep(RECOUNT_S - 5)
+        assert live.placement()["again"] is None
+        await sleep(10)
+
+    assert live.placement()["again"]
 
 
 async def test_a_rank_that_fails_before_any_is_evicted_counts_as_failed():
