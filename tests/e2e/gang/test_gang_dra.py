@@ -4,6 +4,7 @@ import signal
 
 import pytest
 
+from springtide.model.deletion_costs import COST_ANNOTATION
 from springtide.model.gang import GANG_SCHEDULER
 from tests.e2e.support.bulk import NODE_GRACE_S
 from tests.e2e.support.commands import PlaneOptions
@@ -19,7 +20,8 @@ pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 NODES = ("gpu-1", "gpu-2", "gpu-3")
 KUBE_SCHEDULER = "default-scheduler"
 ROLE = "/apis/rbac.authorization.k8s.io/v1/clusterroles/springtide-gang"
-LAST_EVICTION = ("POST", f"{PODS}/train-1-", "Eviction")
+# The body of a real eviction ends with its preconditions, and that of a dry run does not.
+LAST_EVICTION = ("POST", f"{PODS}/train-1-", '"}}}')
 BIND = ("POST", "/binding", "")
 WRITES = {
     Supply.CLAIMS: [("PUT", CLAIMS, ""), ("PATCH", CLAIMS, "allocation"), BIND],
@@ -166,6 +168,16 @@ def kill_at_each(cluster, proxy, writes, begin):
     cluster.restart()
 
 
+def first_to_leave(cluster):
+    """Return the node of the replica with the lowest deletion cost, once all have a cost."""
+    costs = {}
+    for pod in cluster.pods("chat"):
+        if COST_ANNOTATION not in pod["metadata"]["annotations"]:
+            return None
+        costs[pod["spec"]["nodeName"]] = int(pod["metadata"]["annotations"][COST_ANNOTATION])
+    return min(costs, key=costs.get)
+
+
 @pytest.mark.parametrize("supply", WRITES)
 def test_a_peak_survives_kill_9_after_every_write(cluster, proxy, supply):
     with GuidePeak(cluster, NODES, supply, GANG_SCHEDULER) as peak:
@@ -182,7 +194,7 @@ def test_a_peak_survives_kill_9_after_every_write(cluster, proxy, supply):
         eventually(
             lambda: cluster.report("gang", "status"), lambda text: "2 pending" in text, timeout_s=90
         )
-        eventually(lambda: str(cluster.pods("chat")), lambda text: "pod-deletion-cost" in text)
+        eventually(lambda: first_to_leave(cluster), lambda node: node in nodes_of(before).values())
 
         kill_at_each(cluster, proxy, WRITES[supply], lambda: peak.scale(1))
 
@@ -196,9 +208,7 @@ def test_freed_devices_stay_reserved_while_the_claim_controller_is_down(cluster,
         plane.stop("kube-controller-manager")
         spec = {"schedulerName": GANG_SCHEDULER, "priorityClassName": "inference"}
         plane.create(PODS, GangCluster(resource=GPU).add_pod("urgent", spec=spec, uid=None))
-        eventually(
-            lambda: [p["status"]["phase"] for p in cluster.pods("train")], (["Failed"] * 2).__eq__
-        )
+        eventually(lambda: cluster.pods("train"), lambda pods: not pods)
         plane.stop("gang", sig=signal.SIGKILL)
         cluster.restart()
 
