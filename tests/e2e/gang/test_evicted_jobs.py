@@ -1,6 +1,6 @@
 """A peak neither ends nor stalls a Job, with the real Job controller and pods that take time to stop.
 
-No API promises what these tests rely on, so `make e2e-matrix` also runs them on older versions.
+No API promises what these tests rely on, so the part `e2e-gang-jobs` also runs them on Kubernetes 1.30.
 """
 
 import subprocess
@@ -54,11 +54,10 @@ def test_eight_ranks_without_a_retry_come_home_and_complete_once(pool, exit_code
     ("pods", "spec"),
     [
         ({"stop_s": 60, "terminationGracePeriodSeconds": 3}, {}),
-        ({}, {"podFailurePolicy": {"rules": [IGNORE, FAIL_JOB]}}),
         ({"exit_code": 0}, {"podFailurePolicy": {"rules": [IGNORE]}}),
         ({}, {"backoffLimit": None, "backoffLimitPerIndex": 0}),
     ],
-    ids=["killed", "ignore-else-fail", "exit-0-with-policy", "limit-per-index"],
+    ids=["killed", "exit-0-with-policy", "limit-per-index"],
 )
 def test_a_job_survives_whatever_its_policy(pool, pods, spec):
     pool.train_job(2, pods, **spec)
@@ -66,6 +65,19 @@ def test_a_job_survives_whatever_its_policy(pool, pods, spec):
     pool.peak()
 
     assert counts(pool.finish()) == (2, 0)
+    assert not pool.warnings()
+
+
+def test_a_job_that_ignores_disruptions_survives_ranks_that_exit_one_by_one(pool):
+    pool.train_job(8, {"stop_s": 8}, podFailurePolicy={"rules": [IGNORE, FAIL_JOB]})
+    pool.serve(1)
+
+    for pod in eventually(pool.leaving, lambda pods: len(pods) == 8):
+        pool.bed.kubelets.end(pod, 1)
+        consistently(lambda: pool.stored()["status"], lambda s: "conditions" not in s, for_s=0.7)
+
+    pool.peak()
+    assert counts(pool.finish()) == (8, 0)
     assert not pool.warnings()
 
 

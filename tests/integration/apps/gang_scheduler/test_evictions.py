@@ -2,7 +2,6 @@
 
 from asyncio import Event, sleep
 
-import msgspec
 import pytest
 
 from springtide.apps.cleanup.objects import MarkRemover
@@ -10,11 +9,9 @@ from springtide.apps.gang_scheduler.job_tracking import RECOUNT_S
 from springtide.apps.gang_scheduler.suspensions import SUSPENSION_S_MAX
 from springtide.base.annotations import SUSPENDED_LABEL, UNTRACKED_LABEL
 from springtide.edge.cluster import ForbiddenError
-from springtide.edge.cluster.kinds import ALL_OBJECTS
 from springtide.state.marks import Server
 from springtide.state.shared_taints import ScaledNodes
 from springtide.wire.k8s.job_tracking import TRACKING_FINALIZER
-from tests.support.fakes.object_store import matches
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.gang_service import RESOURCES, LiveGangs
 from tests.support.harness.victim_owners import IN_QUEUE, job, own, pytorch_job
@@ -46,10 +43,6 @@ class Victims(LiveGangs):
 
     async def discover(self, resource):
         return resource if (resource.group, resource.plural) in self.store.objects else None
-
-    async def list_objects(self, resource, schema, scope=ALL_OBJECTS):
-        stored = self.store.list_objects((resource.group, resource.plural))
-        return [msgspec.convert(obj, schema) for obj in stored if matches(scope.labels, "", obj)]
 
     def peak(self):
         self.submit("high", spec={"priority": 1})
