@@ -60,6 +60,8 @@ def train_ray_job(pool, stop_s=1, **spec):
     }
     pool.train("RayJob", spec, 2)
     wait_until_ray_runs(pool)
+    # KubeRay has rewritten parts of the spec along with its finalizer, and so owns them.
+    pool.apply("RayJob", spec, is_forced=True)
     return spec
 
 

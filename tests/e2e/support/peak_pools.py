@@ -140,11 +140,11 @@ class PeakPool:
         collection = f"/apis/{_GROUPS[kind]}/namespaces/{self.name}/{kind.lower()}s"
         return f"{collection}/{name}" if name else collection
 
-    def apply(self, kind, spec, *, name="train", labels=None):
+    def apply(self, kind, spec, *, name="train", labels=None, is_forced=False):
         """Apply on the server, as a GitOps tool does. A conflict raises HTTPError."""
         metadata = {"name": name, "labels": labels or {}}
         body = {"apiVersion": _GROUPS[kind], "kind": kind, "metadata": metadata, "spec": spec}
-        path = f"{self.path(kind, name)}?fieldManager=gitops"
+        path = f"{self.path(kind, name)}?fieldManager=gitops&force={str(is_forced).lower()}"
         self.plane.request("PATCH", path, body, content_type="application/apply-patch+yaml")
         self._created.add(kind)
 
