@@ -5,6 +5,7 @@ import pytest
 from tests.e2e.support.kubeflow import start_kubeflow
 from tests.e2e.support.peak_pools import OPTIONS, peak_bed
 from tests.support.harness.polling import consistently, eventually
+from tests.support.harness.victim_owners import IN_QUEUE
 
 pytestmark = [pytest.mark.e2e, pytest.mark.kubeflow, pytest.mark.timeout(400)]
 
@@ -57,3 +58,19 @@ def test_a_job_without_a_retry_comes_home(pool, kind, build, exit_code):
     eventually(lambda: endings(pool), {"Running"}.__eq__, timeout_s=20)
     consistently(lambda: endings(pool), {"Running"}.__eq__, for_s=2)
     assert not pool.warnings()
+
+
+@pytest.mark.parametrize(("policy", "ending"), [("OnFailure", "Running"), ("Never", "Failed")])
+def test_a_job_that_only_kueue_may_suspend_gets_a_warning_if_it_ends(pool, policy, ending):
+    spec = pytorch_job(pool)
+    for item in spec["pytorchReplicaSpecs"].values():
+        item["restartPolicy"] = policy
+    pool.train("PyTorchJob", spec, 3, labels=IN_QUEUE)
+
+    pool.begin_peak()
+    pool.end_peak()
+
+    eventually(lambda: endings(pool), {ending}.__eq__, timeout_s=20)
+    assert bool(pool.warnings()) == (ending == "Failed")
+    if ending == "Running":
+        pool.wait_until_home()
