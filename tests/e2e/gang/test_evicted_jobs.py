@@ -228,18 +228,21 @@ def test_after_a_kill_a_spared_job_runs_on_and_completes_once(pool, kills):
     assert counts(pool.finish()) == (3, 0)
 
 
-def test_ranks_that_finish_while_no_scheduler_runs_do_not_run_again(pool):
+@pytest.mark.parametrize("finished", [1, 3])
+def test_ranks_that_finish_while_no_scheduler_runs_do_not_run_again(pool, finished):
     pool.train_job(3)
+    before = pool.uids()
     kill_before_the_evictions(pool)
     pool.end_peak()
-    for pod in pool.running():
+    for pod in pool.running()[:finished]:
         pool.bed.kubelets.end(pod, 0)
-    eventually(pool.pods, lambda pods: len(pods) == 6)
+    eventually(pool.pods, lambda pods: len(pods) == 3 + finished)
 
     pool.bed.start()
 
-    consistently(pool.running, [].__eq__, for_s=3)
-    assert counts(pool.finish()) == (3, 0)
+    consistently(pool.uids, before.issuperset, for_s=3)
+    # As the Job completes, Kubernetes 1.30 counts the replacements that never started as failed.
+    assert pool.finish()["succeeded"] == 3
 
 
 @pytest.mark.parametrize("peers_crash", [False, True])
