@@ -202,7 +202,7 @@ class GangPlanner:
         pods, groups, scheduler = decoded.pods, decoded.pod_groups, informers.gang_scheduler
         if linked := {pod.uid: pod for pod in link_pods(pods, gangs, groups, scheduler)}:
             pods = tuple([linked.get(pod.uid, pod) for pod in pods])
-        pods = _with_ray_jobs(pods, self._owners)
+        pods = _with_cluster_jobs(pods, self._owners)
         return replace(
             decoded, pods=pods, pod_groups=tuple(all_groups(pods, gangs, groups, scheduler))
         )
@@ -258,7 +258,7 @@ def _is_untracked(pod: Pod, settings: GangSettings) -> bool:
     return pod.spec.scheduler_name == settings.scheduler_name
 
 
-def _with_ray_jobs(pods: tuple[Pod, ...], owners: VictimOwners) -> tuple[Pod, ...]:
+def _with_cluster_jobs(pods: tuple[Pod, ...], owners: VictimOwners) -> tuple[Pod, ...]:
     """Name the job of each pod that a cluster owns, so that it is known when it gets a new cluster."""
     jobs = {}
     for pod in pods:

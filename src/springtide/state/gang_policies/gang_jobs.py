@@ -28,7 +28,7 @@ from springtide.wire.ascend.jobs import read_ranks, read_recovery
 from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, RANK_ANNOTATION
 from springtide.wire.ascend.values import parse_integer
 from springtide.wire.errors import MalformedObjectError
-from springtide.wire.k8s.controllers.table import CLUSTER_KINDS
+from springtide.wire.k8s.controllers.table import CLUSTER_JOB_KINDS, CLUSTER_KINDS
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION, role_of
 from springtide.wire.k8s.job_owners import marked_job
 
@@ -198,7 +198,7 @@ def _owner(key: str, pod: Pod, gang: GangDefinition | None) -> str:
     if owner.kind == "ReplicaSet" and (revision := pod.labels.get(HASH_LABEL)):
         return f"{pod.namespace}/Deployment/{owner.name.removesuffix(f'-{revision}')}"
     # A RayJob gets a new cluster whenever it resumes.
-    if owner.kind in CLUSTER_KINDS and (job := marked_job(pod)) and job[0] == "RayJob":
+    if owner.kind in CLUSTER_KINDS and (job := marked_job(pod)) and job[0] in CLUSTER_JOB_KINDS:
         return f"{pod.namespace}/{job[0]}/{job[1]}"
     return owner.uid
 

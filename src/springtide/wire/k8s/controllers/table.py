@@ -29,6 +29,8 @@ WORKLOAD_KINDS: Final = {(row.group, row.kind): row for row in TABLE}
 RUNTIME_KINDS: Final = tuple((row.group, kind) for row in TABLE for kind in row.runtimes)
 CLUSTER_KINDS: Final = frozenset(row.cluster_kind for row in TABLE if row.cluster_kind)
 """The kinds that jobs create or select to run on."""
+CLUSTER_JOB_KINDS: Final = frozenset(row.kind for row in TABLE if row.cluster_kind)
+"""The kinds of those jobs."""
 REVISION_LABELS: Final = {
     "Deployment": HASH_LABEL,
     "StatefulSet": "controller-revision-hash",
