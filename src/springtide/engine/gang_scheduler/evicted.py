@@ -164,6 +164,9 @@ class EvictedWorkloads:
         has_its_pods = job.tasks and len(job.tasks) + job.succeeded >= job.minimum
         if has_its_pods or job.running or job.terminating:
             record.active_s = now_s
+        # Volcano replaces the PodGroup of a job that restarts. Without it, the minimum is unknown.
+        if job.error and record.wanted.job:
+            return
         if job.running:
             is_leaving = record.preemption and _is_leaving(job, record.preemption)
             if not (is_leaving or job.owner in self._evicting):

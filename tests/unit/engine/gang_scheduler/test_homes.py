@@ -207,6 +207,21 @@ def test_a_scale_in_clears_the_homes_while_one_gang_holds_places_in_the_others()
     assert max(in_small_home) < min(outside)
 
 
+def test_a_home_outlasts_a_pod_that_is_seen_before_its_pod_group():
+    cluster = PeakCluster(4)
+    cluster.train("train", range(4))
+    owners = cluster.groups["train"]["metadata"]["ownerReferences"]
+    cluster.peak(1)
+    cluster.add_job("train", 1)
+    cluster.pods["train-0"]["metadata"]["ownerReferences"] = owners
+    del cluster.groups["train"]
+
+    cluster.cycle()
+
+    home = cluster.scheduler.history.evicted.homes["default/train"]
+    assert (home.wanted.minimum, len(home.nodes)) == (4, 4)
+
+
 def test_a_scale_in_clears_a_held_home_before_room_for_a_new_job():
     cluster = PeakCluster(4, steers_scale_in=True, return_hold_s=HOUR_S)
     cluster.train("train", [0, 1])
