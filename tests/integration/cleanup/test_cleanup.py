@@ -17,6 +17,7 @@ from springtide.model.node_protection import SCALE_DOWN_DISABLED as DISABLED
 from springtide.runtime.leader_election import LeaderElectionConfig
 from springtide.state.marks import MARKS
 from springtide.vendors.nvidia.request import AVOID_TYPES
+from springtide.wire.k8s.eviction_terms import SUSPENDED_RESOURCES
 from springtide.wire.providers.cluster_api import DELETE_MACHINE
 from tests.integration.autoscaler.test_autoscaler_companion import aks_pool, serve, warm
 from tests.support.fakes.cloud import Pool
@@ -42,6 +43,7 @@ KINDS = {
     "Deployment": ("apps", "deployments"),
     "ConfigMap": CONFIG_MAPS,
     "Lease": ("coordination.k8s.io", "leases"),
+    **{api.kind: (api.group, api.plural) for api in SUSPENDED_RESOURCES},
 }
 ELECTION = LeaderElectionConfig(
     namespace=SYSTEM, name="springtide-autoscaler", identity="a", is_beside=False

@@ -10,6 +10,7 @@ from springtide.apps.cleanup.objects import RESOURCES
 from springtide.edge.cluster import MetadataPatch, node_ref
 from springtide.state.marks import CREATED_PODS, LASTING_KEYS, MARKS
 from springtide.state.registry import PlacementPolicies, build_families, default_device_config
+from springtide.wire.k8s.eviction_terms import SUSPENDED_RESOURCES
 from tests.support.fakes.written_keys import UNLISTED, is_listed
 from tests.support.harness.companion import CompanionCluster
 
@@ -45,7 +46,9 @@ def test_the_keys_of_every_device_family_are_listed():
 
 
 def test_the_cleanup_reads_each_kind_that_has_a_mark():
-    assert {kind for mark in MARKS for kind in mark.kinds} == {api.kind for api in RESOURCES}
+    read = {api.kind for api in (*RESOURCES, *SUSPENDED_RESOURCES)}
+
+    assert {kind for mark in MARKS for kind in mark.kinds} == read
 
 
 @pytest.mark.virtual_time

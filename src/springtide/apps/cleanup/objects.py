@@ -15,6 +15,7 @@ from springtide.edge.cluster import (
     PODS,
     ClusterError,
     ConflictError,
+    MetadataPatch,
     NotFoundError,
     ObjectRef,
     TypedResource,
@@ -104,6 +105,8 @@ class MarkRemover(msgspec.Struct, kw_only=True):
             ref = ObjectRef(resource=served, namespace=meta.namespace, name=meta.name, uid=meta.uid)
             with suppress(NotFoundError):
                 await self.cluster.apply(ref, {}, manager=FIELD_MANAGER)
+                # The apply leaves the label on a user's copy of a suspended job.
+                await self.cluster.patch(ref, MetadataPatch(labels={SUSPENDED_LABEL: None}))
                 self.report(f"Resumed {ref}.")
 
     async def _clean_all(self, resource: ApiResource) -> None:
