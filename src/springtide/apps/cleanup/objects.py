@@ -17,6 +17,7 @@ from springtide.edge.cluster import (
     ConflictError,
     MetadataPatch,
     NotFoundError,
+    NotServedError,
     ObjectRef,
     TypedResource,
     WatchScope,
@@ -88,7 +89,8 @@ class MarkRemover(msgspec.Struct, kw_only=True):
                 self.errors.append(str(error))
         for resource in SUSPENDED_RESOURCES if Server.GANG in self.servers else ():
             try:
-                await self._resume_all(resource)
+                with suppress(NotServedError):  # Its operator has been uninstalled too.
+                    await self._resume_all(resource)
             except ClusterError as error:
                 self.errors.append(str(error))
 
