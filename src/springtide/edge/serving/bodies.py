@@ -102,9 +102,10 @@ async def _collect(
         if message["type"] != "http.request":
             raise ClientDisconnectedError("The client disconnected before sending the whole body.")
         part = message.get("body", b"")
-        reservation.grow(len(part))
-        if reservation.size > limits.size_max:
+        # The size comes first: a client must not be told to retry a body that can never fit.
+        if len(body) + len(part) > limits.size_max:
             raise _too_large(limits)
+        reservation.grow(len(part))
         body += part
         if not message.get("more_body"):
             return body

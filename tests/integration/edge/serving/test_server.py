@@ -85,11 +85,14 @@ def test_oversized_content_length_is_rejected_without_reading_the_body() -> None
     run(work())
 
 
-@pytest.mark.exhaustive
-def test_oversized_chunked_body_is_rejected() -> None:
+@pytest.mark.parametrize("budget_bytes", [10, 1 << 30])
+def test_oversized_chunked_body_is_too_large_even_if_it_also_exceeds_the_budget(
+    budget_bytes: int,
+) -> None:
     async def work() -> None:
+        echo = Echo(size_max=10, budget_bytes=budget_bytes)
         async with (
-            running_server(server_for(Echo(size_max=10), drain_s=1)) as listener,
+            running_server(server_for(echo, drain_s=1)) as listener,
             connected(listener) as (reader, writer),
         ):
             writer.write(head("POST", "/", extra="Transfer-Encoding: chunked\r\n"))
