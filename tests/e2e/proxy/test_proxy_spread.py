@@ -2,6 +2,7 @@
 
 import asyncio
 import re
+from contextlib import closing
 
 import grpc
 import pytest
@@ -95,6 +96,21 @@ async def test_connection_during_a_pause_reaches_the_next_worker_and_a_websocket
             assert [worker.requests for worker in await control.workers()] == [1, 1]
         await websocket.send_str("late")
         assert await websocket.receive_str() == "late"
+
+
+async def test_connection_whose_first_bytes_are_late_reaches_the_worker_after_a_reload(proxy):
+    """The old worker would answer the handshake with GOAWAY, at which a gRPC client can hang."""
+    control = ProxySocket(proxy.socket)
+    async with http_server(proxy) as (_, pool), pool.ws_connect("/"), asyncio.timeout(WAIT_S):
+        reader, writer = await asyncio.open_connection("127.0.0.1", proxy.port)
+        with closing(writer):
+            assert [worker.connections for worker in await control.workers()] == [1]
+            await control.set_paused(is_paused=True)
+            await control.reload()
+            writer.write(b"POST /?stream HTTP/1.1\r\nHost: pod\r\nContent-Length: 0\r\n\r\n")
+
+            assert await reader.readline() == b"HTTP/1.1 200 OK\r\n"
+            assert [worker.requests_total for worker in await control.workers()] == [1, 1]
 
 
 async def test_restarted_sidecar_ends_a_pause(proxy):

@@ -100,10 +100,12 @@ frontend {frontend}
 # its client does not read would block the others.
 # Without a server, the client's connection ends, as it would without the proxy.
 """
+# With `defer-accept`, a connection goes to the worker that is current when its first bytes arrive.
+# A stopping worker would answer the handshake with GOAWAY. In HTTP, the client always speaks first.
 _LISTENER: Final = """\
-  bind 0.0.0.0:{port}
+  bind 0.0.0.0:{port} defer-accept
   .if defined(HAS_IPV6)
-    bind :::{port} v6only
+    bind :::{port} v6only defer-accept
   .endif
   http-request set-dst-port int({server_port}) if {{ dst_port {port} }}"""
 _HTTP1_BACKEND: Final = """\
