@@ -9,6 +9,8 @@ import ssl
 from contextlib import contextmanager
 from typing import NamedTuple
 
+from msgspec.structs import replace
+
 from tests.compat.harness.files import read_json
 from tests.compat.harness.loopback import Endpoint, free_endpoint
 from tests.compat.harness.workspace import SPRINGTIDE, TOKEN
@@ -34,12 +36,17 @@ def endpoint_for(workspace, entry) -> Endpoint:
 
 
 @contextmanager
-def run_server(workspace, fixtures, name, *arguments, **placeholders):
+def run_server(workspace, fixtures, name, *arguments, adds_token=False, **placeholders):
+    """With `adds_token`, a sidecar gets `process.tokenFile`, the upgrade step for its overrides."""
     entry = server_entry(fixtures, name)
     main, pages = endpoint_for(workspace, entry), free_endpoint()
     config = workspace.configure(
         fixtures, name, MAIN=main.address, PAGES=pages.address, **placeholders
     )
+    if adds_token:
+        section = f'process: {{tokenFile: "{workspace.token_file}", '
+        config.write_text(config.read_text().replace("process: {", section))
+        main = replace(main, token=TOKEN)
     command = [SPRINGTIDE, *entry["command"].split(), *arguments, "--config", config]
     with workspace.running(command, lambda: main.get(entry.get("up", "/healthz")).status == 200):
         yield Endpoints(main, pages)

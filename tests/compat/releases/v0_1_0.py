@@ -59,7 +59,7 @@ def library(workspace):
 
 
 def server(workspace, name):
-    with run_server(workspace, FIXTURES, name) as (main, pages):
+    with run_server(workspace, FIXTURES, name, adds_token=name == "member") as (main, pages):
         seen = {f"config: {name} starts from its file": True}
         if name == "simulation":
             seen["program: springtide.client"] = workspace.program(

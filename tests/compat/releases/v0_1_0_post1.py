@@ -250,7 +250,9 @@ def executor(workspace):
 def sidecar(workspace):
     with (
         fake_cluster(workspace, stored_objects(FIXTURES, "replicas")) as cluster,
-        run_server(workspace, FIXTURES, "member", KUBECONFIG=cluster.kubeconfig) as (main, pages),
+        run_server(
+            workspace, FIXTURES, "member", adds_token=True, KUBECONFIG=cluster.kubeconfig
+        ) as (main, pages),
     ):
 
         def has_read_the_store():
@@ -258,7 +260,8 @@ def sidecar(workspace):
             return status["round"] and status["floor"] == 3 and status["members"]
 
         def facts(command):
-            _, report = workspace.report("replicas", command, "--url", main.url)
+            connection = ("--url", main.url, "--token-file", workspace.token_file)
+            _, report = workspace.report("replicas", command, *connection)
             return shape(report, EXACT)
 
         def paths(facts):

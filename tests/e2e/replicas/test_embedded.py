@@ -14,6 +14,7 @@ import pytest
 from springtide.edge.http import CallbackClient, HttpUnreachableError
 from springtide.replicas import start_member
 from springtide.replicas.store.etcd.api import key_range
+from tests.e2e.support.replicas.admin_token import TOKEN_FILE
 from tests.support.builders.replica_manifests import configuration
 from tests.support.fakes.tcp_proxy import ProxyMode, tcp_proxy
 from tests.support.harness.etcd import MISSING, EtcdOptions, program, running_etcd
@@ -113,8 +114,15 @@ def test_a_sidecar_exits_after_the_hook_of_its_application(tmp_path):
     port = free_port()
 
     async def scenario(processes):
-        async with running_etcd(tmp_path) as etcd, CallbackClient(timeout_s=30) as client:
-            process = {"bindAddress": f"127.0.0.1:{port}", "metricsBindAddress": ""}
+        async with (
+            running_etcd(tmp_path) as etcd,
+            CallbackClient(timeout_s=30, token_file=TOKEN_FILE) as client,
+        ):
+            process = {
+                "bindAddress": f"127.0.0.1:{port}",
+                "metricsBindAddress": "",
+                "tokenFile": TOKEN_FILE,
+            }
             path = write_config(tmp_path, etcd.url, process=process)
             processes.start(
                 "member",

@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 import pytest
 
+from tests.e2e.support.replicas.admin_token import TOKEN_FILE
 from tests.e2e.support.replicas.backends import SharedBackends
 from tests.e2e.support.replicas.member_group import STEADY_ROOMS, member_group
 from tests.e2e.support.replicas.member_process import SidecarProcess, document, merged
@@ -141,13 +142,15 @@ def test_status_and_order_commands_control_a_running_member(backends: SharedBack
         leader = group.leader()
         other = next(member for member in group.members if member is not leader)
 
-        status = run("status", f"--url={leader.url}")
-        rejected = run("order", "3", f"--url={other.url}")
-        ordered = run("order", "3", "--force", f"--url={leader.url}")
+        token = f"--token-file={TOKEN_FILE}"
+        denied = run("order", "9", "--force", f"--url={leader.url}")
+        status = run("status", token, f"--url={leader.url}")
+        rejected = run("order", "3", token, f"--url={other.url}")
+        ordered = run("order", "3", "--force", token, f"--url={leader.url}")
         group.wait_for_count(3)
         unreachable = run("status", "--url=http://127.0.0.1:9")
 
-        assert status.returncode == 0
+        assert (denied.returncode, status.returncode) == (4, 0)
         for text in ("Target yes", "Ready yes", "leader", "rooms", other.name):
             assert text in status.stdout
         assert (rejected.returncode, ordered.returncode, unreachable.returncode) == (1, 0, 3)

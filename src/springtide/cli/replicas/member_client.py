@@ -4,6 +4,7 @@ import asyncio
 import getpass
 import sys
 import time
+from pathlib import Path
 from typing import Final
 from urllib.parse import urlencode
 
@@ -12,10 +13,11 @@ import msgspec
 from springtide.cli.exit_codes import DENIED, UNREACHABLE, USAGE, CommandError
 from springtide.cli.output.formats import as_documents, as_json, as_yaml, format_json
 from springtide.cli.output.terminal import standard_output
-from springtide.cli.replicas.options import MemberConnection
+from springtide.cli.replicas.options import DEFAULT_URL, MemberConnection
 from springtide.cli.replicas.table import members_table, status_lines
 from springtide.edge.http import CallbackClient, HttpError
 from springtide.replicas.wire.sidecar_api import (
+    ADMIN_SOCKET,
     MemberPage,
     OrderAsked,
     RecoveredAsked,
@@ -108,15 +110,16 @@ def prestop(connection: MemberConnection, *, timeout_s: float) -> None:
     if status == 504:  # noqa: PLR2004
         raise CommandError(text, FAILED)
     _raise_for_status(status, text)
+    if text != "drained":
+        remedy = "To order a drain, run this in the sidecar's container, or pass --token-file."
+        raise CommandError(f"{text} {remedy}", DENIED)
     _print([text])
 
 
 async def _show(connection: MemberConnection, output: str, *, watch: bool) -> None:
     terminal = standard_output()
     previous: list[str] = []
-    async with CallbackClient(
-        timeout_s=connection.timeout_s, token_file=connection.token_file
-    ) as client:
+    async with _client(connection) as client:
         while True:
             lines = await _status(client, connection, output, width=terminal.width)
             if not watch:
@@ -172,15 +175,20 @@ def _request(
     connection: MemberConnection, method: str, path: str, body: bytes = b""
 ) -> tuple[int, bytes]:
     async def send() -> tuple[int, bytes]:
-        async with CallbackClient(
-            timeout_s=connection.timeout_s, token_file=connection.token_file
-        ) as client:
+        async with _client(connection) as client:
             return await client.request(method, connection.url.rstrip("/") + path, body)
 
     try:
         return asyncio.run(send())
     except HttpError as error:
         raise CommandError(_unreachable(connection, error), UNREACHABLE) from error
+
+
+def _client(connection: MemberConnection) -> CallbackClient:
+    """The socket needs no token, and is there only in a container that mounts its volume."""
+    if connection.url == DEFAULT_URL and Path(ADMIN_SOCKET).is_socket():
+        return CallbackClient(timeout_s=connection.timeout_s, socket_path=ADMIN_SOCKET)
+    return CallbackClient(timeout_s=connection.timeout_s, token_file=connection.token_file)
 
 
 def _unreachable(connection: MemberConnection, error: HttpError) -> str:

@@ -1,11 +1,13 @@
 """Connection options shared by the commands that call a member."""
 
 from collections.abc import Callable
-from typing import NamedTuple, TypeVar
+from typing import Final, NamedTuple, TypeVar
 
 import click
 
 from springtide.cli.options import DurationParam
+
+DEFAULT_URL: Final = "http://127.0.0.1:9398"
 
 ResultT = TypeVar("ResultT")
 
@@ -34,10 +36,10 @@ def member_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
         ),
         click.option(
             "--url",
-            default="http://127.0.0.1:9398",
+            default=DEFAULT_URL,
             show_default=True,
             envvar="SPRINGTIDE_REPLICAS_URL",
-            help="URL of the member's admin API.",
+            help="URL of the member's admin API. In the sidecar's container, the default leads to its socket.",
         ),
     ):
         command = option(command)

@@ -3,6 +3,7 @@
 import asyncio
 from contextlib import AsyncExitStack
 from functools import partial
+from pathlib import Path
 from typing import Final
 
 from prometheus_client import CollectorRegistry
@@ -14,7 +15,7 @@ from springtide.edge.http import CallbackClient
 from springtide.edge.http.tls_config import client_tls
 from springtide.edge.json_log import Log
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng, random_seed
-from springtide.edge.serving import ListenError
+from springtide.edge.serving import ListenError, open_unix_listener
 from springtide.replicas import Observers, ReplicaController, store
 from springtide.replicas.apps.sidecar import ApplicationClient, SidecarHandlers, SidecarServer
 from springtide.replicas.apps.sidecar.pod_marker import PodMarker
@@ -32,6 +33,7 @@ from springtide.replicas.member.pod_reader import pod_client
 from springtide.replicas.model.policy import LOAD_METRIC
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.config.durations import parse_ms
+from springtide.replicas.wire.sidecar_api import ADMIN_FOLDER, ADMIN_SOCKET
 from springtide.runtime.service import open_listeners
 from springtide.wire.errors import InvalidDocumentError
 
@@ -82,6 +84,10 @@ async def _run(
         document.process.bind_address, document.process.metrics_bind_address
     ) as listeners:
         async with AsyncExitStack() as stack:
+            admin_socket = None
+            if Path(ADMIN_FOLDER).is_dir():  # noqa: ASYNC240 - nothing is served yet
+                admin_socket = open_unix_listener(ADMIN_SOCKET)
+                stack.enter_context(admin_socket.socket)
             client = CallbackClient(
                 timeout_s=timeout_s,
                 token_file=entry.token_file,
@@ -112,7 +118,7 @@ async def _run(
                 watch_configuration(config, loaded, controller, on_reload=on_reload, log=log)
             )
             try:
-                return await server.run(listeners)
+                return await server.run(listeners, admin_socket)
             finally:
                 reload_task.cancel()
 

@@ -31,7 +31,7 @@ _SUCCESS: Final = range(200, 300)
 
 @deprecated_aliases(yes_or_no="get_boolean", tell="post", answered="request")
 class CallbackClient(HttpClientOwner):
-    """Use it as an async context manager."""
+    """Use it as an async context manager. With `socket_path`, every call goes to that Unix socket."""
 
     def __init__(
         self,
@@ -40,13 +40,16 @@ class CallbackClient(HttpClientOwner):
         token_file: str = "",
         tls: ssl.SSLContext | None = None,
         server_name: str = "",
+        socket_path: str = "",
     ) -> None:
         self.timeout_s = timeout_s
         self._token_file = token_file
+        transport = httpx2.AsyncHTTPTransport(uds=socket_path) if socket_path else None
         super().__init__(
             httpx2.AsyncClient(
                 headers=AGENT,
                 timeout=timeout_s,
+                transport=transport,
                 mounts=LOOPBACK,
                 verify=tls or True,  # True verifies against the default CAs.
                 event_hooks=server_name_hooks(server_name),

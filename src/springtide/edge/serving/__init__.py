@@ -31,7 +31,13 @@ from springtide.edge.serving.certificates import (
 from springtide.edge.serving.probes import HealthCheck, probe_response
 from springtide.edge.serving.responses import HttpResponse, send_response, text_response
 from springtide.edge.serving.routes import HttpRequest, Route, RouteTable
-from springtide.edge.serving.server import Listener, ListenError, open_listener, server_for
+from springtide.edge.serving.server import (
+    Listener,
+    ListenError,
+    open_listener,
+    open_unix_listener,
+    server_for,
+)
 
 __all__ = [
     "CLIENT_CERT_RESPONSES",
@@ -57,6 +63,7 @@ __all__ = [
     "ServerCertificates",
     "allow_all",
     "open_listener",
+    "open_unix_listener",
     "probe_response",
     "read",
     "require_client_cert",

@@ -6,6 +6,7 @@ import ssl
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from operator import itemgetter
+from pathlib import Path
 from typing import Final, Never
 
 import msgspec
@@ -69,6 +70,24 @@ def open_listener(address: str) -> Listener:
     listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     bound = listener.getsockname()
     return Listener(socket=listener, host=bound[0], port=bound[1])
+
+
+def open_unix_listener(path: str) -> Listener:
+    """Listen on a Unix socket for every user who can reach its folder. Raises `ListenError`."""
+    listener = socket.socket(socket.AF_UNIX)
+    try:
+        # The file outlasts a process that was killed.
+        Path(path).unlink(missing_ok=True)
+        listener.bind(path)
+        Path(path).chmod(0o666)
+        listener.listen(BACKLOG)
+    except OSError as error:
+        listener.close()
+        raise ListenError(
+            f"Cannot listen on {path}: {error.strerror or error}. Make its folder writable."
+        ) from error
+    listener.settimeout(0.0)
+    return Listener(socket=listener, host=path, port=0)
 
 
 class _Server(uvicorn.Server):

@@ -55,15 +55,9 @@ class StopRequested(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
 
 class WithdrawalBegan(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The pod is or may be deleted. Target ends now, and Ready no earlier than `ready_ms`."""
+    """The pod is being deleted. Target ends now, and Ready no earlier than `ready_ms`."""
 
     ready_ms: int
-    cause: str
-
-
-class WithdrawalCancelled(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The pod stays."""
-
     cause: str
 
 
@@ -119,7 +113,6 @@ Event: TypeAlias = (
     | IndexKnown
     | StopRequested
     | WithdrawalBegan
-    | WithdrawalCancelled
     | ShutdownPlanned
     | AvailabilityChanged
 )

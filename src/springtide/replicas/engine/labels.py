@@ -35,7 +35,6 @@ from springtide.replicas.engine.label_messages import (
     StopRequested,
     WarnUnprotected,
     WithdrawalBegan,
-    WithdrawalCancelled,
 )
 
 
@@ -82,7 +81,7 @@ def step(rules: LabelRules, state: LabelState, event: Event) -> Transition:
             plan = replace(state.plan, is_available=is_available)
         case StopRequested():
             plan = _plan_stop(rules, state.plan, event)
-        case WithdrawalBegan() | WithdrawalCancelled():
+        case WithdrawalBegan():
             plan = _plan_withdrawal(state.plan, event)
         case _:
             assert_never(event)
@@ -120,13 +119,11 @@ def _plan_stop(rules: LabelRules, plan: LabelPlan, event: StopRequested) -> Labe
     return replace(plan, stop_target_ms=target_ms, stop_ready_ms=ready_ms)
 
 
-def _plan_withdrawal(plan: LabelPlan, event: WithdrawalBegan | WithdrawalCancelled) -> LabelPlan:
-    """A second hook keeps the deadline of the first, and a stop makes the withdrawal final."""
-    if isinstance(event, WithdrawalBegan) and not plan.is_withdrawn:
-        return replace(plan, withdrawal_ready_ms=event.ready_ms)
-    if isinstance(event, WithdrawalCancelled) and not plan.is_stopping:
-        return replace(plan, withdrawal_ready_ms=None)
-    return plan
+def _plan_withdrawal(plan: LabelPlan, event: WithdrawalBegan) -> LabelPlan:
+    """A second hook keeps the deadline of the first."""
+    if plan.is_withdrawn:
+        return plan
+    return replace(plan, withdrawal_ready_ms=event.ready_ms)
 
 
 def _on_poll(rules: LabelRules, state: LabelState, checks: ChecksPolled) -> Transition:

@@ -24,7 +24,7 @@ from springtide.replicas.member.factory import PodEnvironment, SystemServices, o
 from springtide.replicas.member.observers import Observe, Observers
 from springtide.replicas.member.pod_reader import pod_reader
 from springtide.replicas.member.prestop import PreStopHook
-from springtide.replicas.member.shutdown import run_until_stopped
+from springtide.replicas.member.shutdown import run_with_hook
 from springtide.replicas.wire.config.entries import ReplicasDocument
 from springtide.runtime.health import metrics_route
 from springtide.runtime.service import Service, open_listeners, serve_http
@@ -53,13 +53,15 @@ class EmbeddedMember:
         )
         self.registry = registry_of(self.exporter)
         self._grace_s = config.grace_s
+        read_pod = pod_reader(config.document, controller.identity, machine.log)
+        self._hook = PreStopHook(controller, read_pod, log=machine.log)
 
     async def run_until_stopped(self, stop: asyncio.Event | None = None) -> bool:
         """Wait for SIGTERM or SIGINT, or for `stop` if given; then drain and close.
 
         Returns whether the member drained within `controller.stopGrace`.
         """
-        return await run_until_stopped(self.controller, grace_s=self._grace_s, stop=stop)
+        return await run_with_hook(self.controller, self._hook, grace_s=self._grace_s, stop=stop)
 
 
 @asynccontextmanager
@@ -163,8 +165,7 @@ def _pod_identity(name: str, address: str) -> PodEnvironment:
 async def _serve(
     member: EmbeddedMember, document: ReplicasDocument, log: Log
 ) -> AsyncIterator[None]:
-    entry, controller = document.process, member.controller
-    hook = PreStopHook(controller, pod_reader(document, controller.identity, log), log=log)
+    entry, hook = document.process, member._hook  # noqa: SLF001 - it is no part of the library's API
     routes = [metrics_route(member.registry)]
     if entry.prestop_on_metrics:
         prestop = Endpoint(method="GET", path="/hpa/prestop", summary="Drain", responses={})
@@ -178,4 +179,3 @@ async def _serve(
         finally:
             stop.set()
             await serving
-            hook.close()

@@ -1,12 +1,15 @@
 """The preStop hook of both sidecars and of the embedded member.
 
-The kubelet sends no credentials, and also runs the hook after a failed liveness probe. So a request
-proves nothing, and the pod's own state decides.
+The kubelet sends no credentials, and also runs the hook after a failed liveness probe. The server
+shares the pod's addresses, and may fetch the URLs that strangers give it. So a request proves nothing,
+wherever it comes from, and the pod's own state decides. If the pod cannot be read, the proof is the
+SIGTERM that the kubelet sends when the hook of the member's own container has returned.
 """
 
 from __future__ import annotations
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from typing import TYPE_CHECKING, Final, Protocol
@@ -24,16 +27,12 @@ if TYPE_CHECKING:
 
 PRESTOP_S: Final = 60.0
 REREAD_S: Final = 2.0
-RETURN_S: Final = 30.0
-"""A pod stays if no SIGTERM follows its last hook within this time.
-
-A native sidecar gets its signal only once the application has exited.
-"""
+SIGTERM_S_MAX: Final = 30.0
+"""A SIGTERM that comes later than this after the member's own hook has another cause."""
 DRAINED: Final = text_response("drained", 200)
 NOT_DELETED: Final = text_response("The pod is not being deleted, so nothing was drained.", 200)
 TIMED_OUT: Final = text_response("Timed out; this member is still draining.", 504)
-_LOCALHOST: Final = frozenset({"127.0.0.1", "::1", "::ffff:127.0.0.1"})
-"""Not all of loopback: Istio forwards the requests of other pods from 127.0.0.6."""
+UNKNOWN: Final = text_response("The pod cannot be read, so nothing was drained.", 200)
 
 ReadPod = Callable[[], Awaitable[SidecarPod | None]]
 """Returns the member's own pod, or None if the API server cannot say."""
@@ -57,11 +56,15 @@ class DrainMarker(Protocol):
         ...
 
 
-class HookWait(msgspec.Struct, frozen=True):
-    """What one call waits for. Anyone may set it, so it changes no other call and no withdrawal."""
+class HookWait(msgspec.Struct, frozen=True, kw_only=True):
+    """What one call waits for. Anyone may set it, so it changes no other call and no withdrawal.
+
+    `is_own` is for the hook of the member's own container.
+    """
 
     delay_s: float = 0.0
     until_proxies: bool = False
+    is_own: bool = False
 
 
 _USUAL_WAIT: Final = HookWait()
@@ -94,9 +97,8 @@ class PreStopHook:
         self._drains_itself = False
         self._is_deleted = False
         self._trusted_calls = 0
-        self._reversible_calls = 0
-        self._last_call_ended_s = 0.0
-        self._verdict: asyncio.Task[SidecarPod | None] | None = None
+        self._own_call_ended_s = -math.inf
+        self._is_sigterm_proof = False
         self.exit_requested = asyncio.Event()
 
     @property
@@ -104,20 +106,23 @@ class PreStopHook:
         """Whether the pod is out of its Service, as far as is known. It may return unless deleted."""
         if self._controller is not None and not self._controller.is_target():
             return True
-        is_in_doubt = self._verdict is not None and not self._verdict.done()
-        return self._is_deleted or is_in_doubt or self._trusted_calls > 0
+        return self._is_deleted or self._trusted_calls > 0
 
     async def answer(self, request: HttpRequest, *, is_admin: bool = False) -> HttpResponse:
-        """Serve `/hpa/prestop`. The admin listener has authorized its callers."""
+        """Serve `/hpa/prestop`. Only a caller with a credential `is_admin`."""
         try:
             timeout_s = _seconds(request, "timeout", self._timeout_s)
-            wait = HookWait(_seconds(request, "delay", 0), _is_until_proxies(request))
+            wait = HookWait(
+                delay_s=_seconds(request, "delay", 0),
+                until_proxies=_is_until_proxies(request),
+                is_own=_is_true(request, "own"),
+            )
         except ValueError as error:
             return text_response(str(error), 400)
         return await self.run(
             timeout_s,
-            is_trusted=is_admin or request.address in _LOCALHOST,
-            wants_exit=request.query.get("exit", [""])[0] == "true",
+            is_trusted=is_admin,
+            wants_exit=_is_true(request, "exit"),
             wait=wait,
         )
 
@@ -148,6 +153,16 @@ class PreStopHook:
             self._trusted_calls -= is_trusted
             self._mark_if_drained()
 
+    async def drain_on_sigterm(self) -> None:
+        """Do the drain that the member's own hook left to this signal, if it did."""
+        if asyncio.get_running_loop().time() <= self._own_call_ended_s + SIGTERM_S_MAX:
+            self._log(
+                "deletion_inferred", message="SIGTERM has followed the hook of this container."
+            )
+            self._is_sigterm_proof = True
+            # The kubelet enforces the grace period, and no caller may shorten this drain.
+            await self.run(DRAIN_S_MAX)
+
     async def is_pod_deleted(self) -> bool:
         pod = await self._read_pod()
         return pod is not None and pod.is_terminating
@@ -166,10 +181,6 @@ class PreStopHook:
         if self._marking is not None:
             await self._marking
 
-    def close(self) -> None:
-        if self._verdict is not None:
-            self._verdict.cancel()
-
     def _mark_if_drained(self) -> None:
         """The mark is written in the background, so that no hook waits for the API server."""
         if self._marker is None or self._calls or not self._has_drained_deleted_pod:
@@ -179,36 +190,46 @@ class PreStopHook:
             self._marking = asyncio.create_task(mark)
 
     async def _decide(self, wait: HookWait, *, is_trusted: bool, wants_exit: bool) -> HttpResponse:
-        pod = await self._read_pod()
-        # A long delay must not keep a pod that stays out of service, so it passes beforehand.
-        if pod is None and not is_trusted and wait.delay_s > PROXY_DELAY_S:
-            await asyncio.sleep(wait.delay_s - PROXY_DELAY_S)
-            wait = replace(wait, delay_s=PROXY_DELAY_S)
-            pod = await self._read_pod()
-        if wait.until_proxies and (pod is None or pod.is_terminating):
+        loop = asyncio.get_running_loop()
+        is_deleted = await self._read_deletion()
+        if wait.until_proxies and is_deleted is not False:
             self._drains_itself = True
-        # 1. Anyone may have sent this, so nothing final happens until the pod's state is known.
-        if pod is None and not is_trusted:
-            pod = await self._drain_reversibly(wait)
-            if pod is None:
-                return DRAINED
+        # 1. Anyone may have sent this, so nothing changes until the pod's state is known.
+        if is_deleted is None and not is_trusted:
+            if wait.is_own:
+                self._own_call_ended_s = loop.time()
+                return UNKNOWN
+            delay_end_s = loop.time() + wait.delay_s
+            is_deleted = await self._wait_in_doubt(wait)
+            if is_deleted is None:
+                return UNKNOWN
+            wait = replace(wait, delay_s=max(delay_end_s - loop.time(), 0))
         # 2. A deleted pod has no round to wait for, whoever asks.
-        if pod is not None and pod.is_terminating:
+        if is_deleted:
             await self.stop_member()
             await self._wait_for_work(wait, calls_drain=True, wait_s_min=PROXY_DELAY_S)
             self._has_drained_deleted_pod = True
             return DRAINED
         # 3. A member that was ordered to drain follows the round schedule. Its application may
         # outlive it, and is told only if it asks itself and the pod is not known to stay.
-        if is_trusted and self._controller is not None:
-            await self._wait_for_work(wait, calls_drain=pod is None and wants_exit, wait_s_min=0)
+        if is_trusted:
+            calls_drain = is_deleted is None and wants_exit
+            await self._wait_for_work(wait, calls_drain=calls_drain, wait_s_min=0)
             return DRAINED
-        # 4. In the light mode, a trusted caller's word only stands in for an unreadable pod.
-        if pod is None:
-            await self._wait_for_work(wait, calls_drain=True, wait_s_min=PROXY_DELAY_S)
-            return DRAINED
-        # 5. The pod stays: a container restarts, or the caller is not the kubelet.
+        # 4. The pod stays: a container restarts, or the caller is not the kubelet.
         return NOT_DELETED
+
+    async def _read_deletion(self) -> bool | None:
+        """Return whether the pod is being deleted, or None if nothing tells."""
+        pod = await self._read_pod()
+        if pod is not None:
+            return pod.is_terminating
+        return self._known_deletion()
+
+    def _known_deletion(self) -> bool | None:
+        if self._is_deleted or self._is_sigterm_proof:
+            return True
+        return None
 
     async def _wait_for_work(self, wait: HookWait, *, calls_drain: bool, wait_s_min: float) -> None:
         # These run together: a worker holds state until it is told to take no more.
@@ -232,46 +253,38 @@ class PreStopHook:
         if self._wait_until_idle is not None:
             await self._wait_until_idle()
 
-    async def _drain_reversibly(self, wait: HookWait) -> SidecarPod | None:
-        """Return the pod once it can be read, or None if the work ends first."""
-        if self._verdict is None or self._verdict.done():
-            self._verdict = asyncio.create_task(self._withdraw_until_known())
-        verdict = self._verdict
-        work = asyncio.create_task(
-            self._wait_for_work(wait, calls_drain=False, wait_s_min=PROXY_DELAY_S)
-        )
-        self._reversible_calls += 1
+    async def _wait_in_doubt(self, wait: HookWait) -> bool | None:
+        """Hold the caller's container while it has work, and leave the member as it is.
+
+        Returns whether the pod is being deleted once that is known, or None if the work ends first.
+        """
+        verdict = asyncio.create_task(self._read_until_known())
+        work = asyncio.create_task(self._wait_without_draining(wait))
         try:
             await asyncio.wait([verdict, work], return_when=asyncio.FIRST_COMPLETED)
         finally:
+            verdict.cancel()
             work.cancel()
-            self._reversible_calls -= 1
-            self._last_call_ended_s = asyncio.get_running_loop().time()
         if verdict.done():
             return verdict.result()
         await work
-        return None
+        # The proof may have come since the last reading.
+        return self._known_deletion()
 
-    async def _withdraw_until_known(self) -> SidecarPod | None:
-        """Keep the member out of service until it is clear whether its pod stays."""
-        self._log("deletion_unknown", message="Draining until it is clear whether the pod stays.")
-        if self._controller is not None:
-            self._controller.withdrawal.begin(PROXY_DELAY_S)
-        pod = None
-        try:
-            while pod is None and self._may_get_sigterm():
-                await asyncio.sleep(REREAD_S)
-                pod = await self._read_pod()
-            if pod is not None and pod.is_terminating:
-                await self.stop_member()
-        finally:
-            if self._controller is not None:
-                self._controller.withdrawal.cancel()
-        return pod
+    async def _read_until_known(self) -> bool:
+        while True:
+            await asyncio.sleep(REREAD_S)
+            if (is_deleted := await self._read_deletion()) is not None:
+                return is_deleted
 
-    def _may_get_sigterm(self) -> bool:
-        now_s = asyncio.get_running_loop().time()
-        return self._reversible_calls > 0 or now_s < self._last_call_ended_s + RETURN_S
+    async def _wait_without_draining(self, wait: HookWait) -> None:
+        await asyncio.sleep(max(PROXY_DELAY_S, wait.delay_s))
+        if wait.until_proxies:
+            return
+        if self._wait_until_idle is not None:
+            await self._wait_until_idle()
+        elif self._controller is not None:
+            await self._controller.withdrawal.wait_until_stateless()
 
 
 async def _unknown_pod() -> None:
@@ -286,6 +299,10 @@ def _seconds(request: HttpRequest, name: str, default_s: float) -> float:
         if 0 <= float(text) <= DRAIN_S_MAX:
             return float(text)
     raise ValueError(f"{name} must be from 0 to {DRAIN_S_MAX:g} seconds.")
+
+
+def _is_true(request: HttpRequest, name: str) -> bool:
+    return request.query.get(name, [""])[0] == "true"
 
 
 def _is_until_proxies(request: HttpRequest) -> bool:

@@ -8,6 +8,7 @@ import asyncio
 import signal
 
 from springtide.replicas.member.controller import ReplicaController
+from springtide.replicas.member.prestop import PreStopHook
 from springtide.replicas.model.limits import DRAIN_S_MAX
 
 
@@ -34,12 +35,33 @@ async def run_until_stopped(
 
     A second signal closes immediately. Pass `stop` to handle signals yourself.
     """
+    return await run_with_hook(controller, None, grace_s=grace_s, stop=stop)
+
+
+async def run_with_hook(
+    controller: ReplicaController,
+    hook: PreStopHook | None,
+    *,
+    grace_s: float | None = None,
+    stop: asyncio.Event | None = None,
+) -> bool:
+    """As `run_until_stopped`, for a member whose hook may leave its drain to the signal."""
+
+    async def drain_in_time() -> bool:
+        try:
+            async with asyncio.timeout(grace_s):
+                if hook is not None:
+                    await hook.drain_on_sigterm()
+                return await drain(controller)
+        except TimeoutError:
+            return False
+
     first_signal = stop if stop is not None else asyncio.Event()
     second_signal = asyncio.Event()
     if stop is None:
         _install_signal_handlers(first_signal, second_signal)
     await first_signal.wait()
-    draining = asyncio.create_task(drain(controller, timeout_s=grace_s))
+    draining = asyncio.create_task(drain_in_time())
     interrupted = asyncio.create_task(second_signal.wait())
     await asyncio.wait([draining, interrupted], return_when=asyncio.FIRST_COMPLETED)
     was_drained = draining.done() and draining.result()

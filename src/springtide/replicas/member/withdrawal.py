@@ -3,11 +3,7 @@
 import asyncio
 from typing import Final
 
-from springtide.replicas.engine.label_messages import (
-    CheckResult,
-    WithdrawalBegan,
-    WithdrawalCancelled,
-)
+from springtide.replicas.engine.label_messages import CheckResult, WithdrawalBegan
 from springtide.replicas.member.components import ControllerComponents
 from springtide.replicas.member.context import MemberContext
 
@@ -17,8 +13,6 @@ DRAINED_MS_MIN: Final = 500
 
 
 class Withdrawal:
-    """It can be cancelled until the member is also stopped."""
-
     def __init__(self, context: MemberContext, components: ControllerComponents) -> None:
         self._context = context
         self._labels = components.labels
@@ -33,10 +27,6 @@ class Withdrawal:
             delay_ms = max(delay_ms, context.settings.schedule.period_ms)
         ready_ms = context.clocks.now_ms() + delay_ms
         self._labels.handle(WithdrawalBegan(ready_ms=ready_ms, cause="hook"))
-
-    def cancel(self) -> None:
-        """Let the member gain its labels again, unless it is stopping."""
-        self._labels.handle(WithdrawalCancelled(cause="hook"))
 
     @property
     def is_complete(self) -> bool:
@@ -55,6 +45,15 @@ class Withdrawal:
         Late state is what a slow proxy brings after the member has lost Ready.
         """
         while not self.is_complete or await self._reports_state(is_late=expects_late_state):  # noqa: ASYNC110 - checks can only be polled
+            await asyncio.sleep(POLL_S)
+
+    async def wait_until_stateless(self) -> None:
+        """Wait until the application reports no state, and leave the member in service."""
+        checks = self._context.checks
+        if not checks.has_stateful:
+            await asyncio.sleep(self._context.settings.schedule.period_ms / 1000)
+            return
+        while await checks.stateful() is not CheckResult.NO:  # noqa: ASYNC110 - checks can only be polled
             await asyncio.sleep(POLL_S)
 
     async def _reports_state(self, *, is_late: bool) -> bool:

@@ -10,6 +10,9 @@ from typing import Annotated, Final
 import msgspec
 
 LOAD_PATH: Final = "/v1/load"
+ADMIN_FOLDER: Final = "/run/springtide-admin"
+"""A volume that only the sidecar mounts. If the folder exists, the admin API has a socket in it."""
+ADMIN_SOCKET: Final = f"{ADMIN_FOLDER}/admin.sock"
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 
 

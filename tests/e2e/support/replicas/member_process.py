@@ -14,6 +14,7 @@ from typing import Any, Final
 import msgspec
 from prometheus_client.parser import text_string_to_metric_families
 
+from tests.e2e.support.replicas.admin_token import AUTHORIZATION, TOKEN_FILE
 from tests.e2e.support.replicas.backends import SharedBackends
 from tests.e2e.support.replicas.stub_application import StubApplication
 from tests.support.fakes.tcp_proxy import ProxyMode, TcpProxy
@@ -109,6 +110,7 @@ class SidecarProcess:
             "process": {
                 "bindAddress": f"127.0.0.1:{self._admin_port}",
                 "metricsBindAddress": f"127.0.0.1:{self._metrics_port}",
+                "tokenFile": TOKEN_FILE,
             },
         }
         self.file.write_text(json.dumps(merged(defaults, document)), encoding="utf-8")
@@ -155,9 +157,8 @@ class SidecarProcess:
     def request(self, path: str, body: Object | None = None) -> Any:
         """Call the admin API."""
         data = None if body is None else json.dumps(body).encode()
-        with urllib.request.urlopen(
-            f"{self.url}{path}", data=data, timeout=REQUEST_TIMEOUT_S
-        ) as response:
+        request = urllib.request.Request(f"{self.url}{path}", data, AUTHORIZATION)
+        with urllib.request.urlopen(request, timeout=REQUEST_TIMEOUT_S) as response:
             return json.load(response)
 
     def status(self) -> Object:

@@ -7,6 +7,7 @@ from typing import Final
 import msgspec
 
 from tests.e2e.support.commands import Object
+from tests.e2e.support.replicas.admin_token import TOKEN_FILE
 from tests.e2e.support.replicas.pod_application import PORT
 
 ADMIN_PORT, METRICS_PORT = 9398, 9399
@@ -74,6 +75,7 @@ def pod_configuration(document: Object, address: str, kubeconfig: str) -> Object
             **document["process"],
             "bindAddress": f"{address}:{ADMIN_PORT}",
             "metricsBindAddress": f"{address}:{METRICS_PORT}",
+            "tokenFile": TOKEN_FILE,
         },
     }
 

@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from tests.e2e.support.commands import Object
+from tests.e2e.support.replicas.admin_token import AUTHORIZATION, TOKEN_FILE
 from tests.e2e.support.replicas.pod_application import PodApplication
 from tests.e2e.support.replicas.process_kubelet import PodHooks, RunningPod
 from tests.e2e.support.replicas.stack_base import StackBase, springtide
@@ -79,7 +80,8 @@ class StackWorkload:
             return {}
         try:
             url = f"http://{running.address}:{ADMIN_PORT}/v1/status"
-            with urllib.request.urlopen(url, timeout=5) as response:
+            request = urllib.request.Request(url, headers=AUTHORIZATION)
+            with urllib.request.urlopen(request, timeout=5) as response:
                 return json.load(response)
         except OSError:
             return {}
@@ -96,7 +98,7 @@ class StackWorkload:
         """Run a replicas subcommand against the leader and return its output."""
         pod, _ = eventually(self.leader, lambda leader: bool(leader[0]))
         url = f"http://{self.running[pod].address}:{ADMIN_PORT}"
-        return springtide("replicas", *arguments, f"--url={url}")
+        return springtide("replicas", *arguments, f"--url={url}", f"--token-file={TOKEN_FILE}")
 
     def load_metrics(self, pod: str) -> str:
         """Return the load metrics of a pod's application."""

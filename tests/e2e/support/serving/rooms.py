@@ -26,14 +26,13 @@ from tests.e2e.support.serving.cluster import ServingCluster, serving_cluster, s
 from tests.e2e.support.serving.endpoints import EndpointWatch
 from tests.e2e.support.serving.room_clients import Room
 from tests.e2e.support.serving.servers import HAPROXY
-from tests.e2e.support.serving.workload import ServingWorkload
+from tests.e2e.support.serving.workload import CTR, ServingWorkload
 from tests.support.harness.polling import eventually
 from tests.support.harness.rollout_guide import ROOT, Shell, commands
 
 PORT: Final = 8080
 STEP_S: Final = 600
 _APPLY: Final = " | kubectl apply -f -"
-_CTR: Final = ("ctr", "--namespace=k8s.io")
 
 
 def rooms_skip_reason(*, has_prometheus: bool = True) -> str:
@@ -94,11 +93,7 @@ class RoomsWorkload(ServingWorkload):
             case ["springtide", "replicas", "inject", *_]:
                 return self._inject(command)
             case ["kubectl", "exec", pod, "-c", container, "--", "springtide", *arguments]:
-                # This kubelet serves no `kubectl exec`, but its runtime does.
-                task = ("tasks", "exec", "--exec-id=guide", self._container_id(pod, container))
-                return self.cluster.node.sandbox.run(
-                    *_CTR, *task, *manifests.SPRINGTIDE, *arguments
-                )
+                return self.execute(pod, container, *manifests.SPRINGTIDE, *arguments)
             case _:
                 return self.shell.run(command, timeout_s=STEP_S)
 
@@ -109,8 +104,8 @@ class RoomsWorkload(ServingWorkload):
         return "".join(self.run(re.sub(r"\bchat\b(?!\.)", self.name, line)) for line in lines)
 
     def kill_server(self, pod: str) -> None:
-        task = self._container_id(pod, self.name)
-        self.cluster.node.sandbox.run(*_CTR, "tasks", "kill", "--signal=SIGKILL", task)
+        task = self.container_id(pod, self.name)
+        self.cluster.node.sandbox.run(*CTR, "tasks", "kill", "--signal=SIGKILL", task)
 
     def route_service(self) -> None:
         """Serve the Service's address inside the node, in place of kube-proxy."""
@@ -146,11 +141,6 @@ class RoomsWorkload(ServingWorkload):
         if monitor := objects.get("PodMonitor"):
             self.cluster.prometheus.scrape(monitor)
         return self.kubectl("apply", "-f", "-", text="\n".join(map(json.dumps, objects.values())))
-
-    def _container_id(self, pod: str, container: str) -> str:
-        statuses = self.pods()[pod]["status"]["containerStatuses"]
-        (status,) = [status for status in statuses if status["name"] == container]
-        return str(status["containerID"]).removeprefix("containerd://")
 
     async def _forward(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         self.service_calls += 1

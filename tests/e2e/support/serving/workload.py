@@ -23,6 +23,7 @@ from tests.support.harness.polling import eventually
 
 WAIT_S: Final = 120
 ROLLOUT_S: Final = 240
+CTR: Final = ("ctr", "--namespace=k8s.io")
 _SERIALS: Final = itertools.count(1)
 
 
@@ -129,6 +130,16 @@ class ServingWorkload:
         selector = ",".join((f"app={self.name}", *selectors))
         items = self.plane.request("GET", f"{PODS}?labelSelector={selector}")["items"]
         return {pod["metadata"]["name"]: pod for pod in items}
+
+    def execute(self, pod: str, container: str, *command: str) -> str:
+        """This kubelet serves no `kubectl exec`, but its runtime does."""
+        task = ("tasks", "exec", "--exec-id=test", self.container_id(pod, container))
+        return self.cluster.node.sandbox.run(*CTR, *task, *command)
+
+    def container_id(self, pod: str, container: str) -> str:
+        statuses = self.pods()[pod]["status"]["containerStatuses"]
+        (status,) = [status for status in statuses if status["name"] == container]
+        return str(status["containerID"]).removeprefix("containerd://")
 
     def counts_set_by_leader(self) -> list[int]:
         """Return the counts that the workload's events report, in order."""

@@ -188,7 +188,7 @@ def test_kubernetes_store_supplies_the_pod_selector(tmp_path: Path, capsys: Capt
     objects = {item["kind"]: item for item in yaml.safe_load_all(printed.out)}
     assert code == 0
     assert objects["PodMonitor"]["spec"]["selector"] == {"matchLabels": {"app": "chat"}}
-    assert "process.prestopOnMetrics: the preStop hook" in printed.err
+    assert "prestopOnMetrics" not in printed.err
 
 
 def test_role_for_etcd_does_not_replace_that_of_the_kubernetes_store(
@@ -309,7 +309,7 @@ def test_the_application_of_a_sidecar_gets_the_hook_by_port_number(tmp_path, cap
     assert patched["initContainers" if is_native else "containers"][0]["name"] == "replicas"
     application.update(patched["containers"][-1])
     request = application["lifecycle"]["preStop"]["httpGet"]
-    assert request == {"path": "/hpa/prestop?timeout=155&exit=true", "port": 9100}
+    assert request == {"path": "/hpa/prestop?timeout=155", "port": 9100}
     assert output("--check").err == ""
     request["port"] = "metrics"
     assert "use the number" in output("--check").err

@@ -8,6 +8,7 @@ from prometheus_client import CollectorRegistry
 
 from springtide.edge.serving import HttpRequest
 from springtide.replicas.apps.sidecar import ApplicationClient, SidecarHandlers, endpoints
+from springtide.replicas.apps.sidecar.handlers import ADMIN
 from springtide.replicas.wire.config.member import ApplicationEntry, application_from_flags
 from tests.support.fakes.sidecar_pod import DRAIN, PAGE, REFUSED, FakeWorker, set_later
 from tests.support.harness.members import MemberLog
@@ -41,7 +42,7 @@ def hook_of(entry, worker, is_deleted=None):
     async def hook(exits):
         loop = asyncio.get_running_loop()
         start_s = loop.time()
-        response = await route.answer(HttpRequest(path="", query={"exit": [exits]}))
+        response = await route.answer(HttpRequest(path="", client=ADMIN, query={"exit": [exits]}))
         return response.status, round(loop.time() - start_s)
 
     return hook

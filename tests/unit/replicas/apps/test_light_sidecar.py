@@ -273,14 +273,26 @@ async def test_hooks_in_a_pod_that_stays_drain_nothing_and_share_their_reads(rig
     ("fault", "took_s"),
     [({"delay_s": 60}, 7), ({"error": ForbiddenError("No.")}, 5)],
 )
-@pytest.mark.parametrize(("address", "calls"), [("127.0.0.1", ["POST"]), ("10.0.0.1", [])])
-async def test_unreadable_pod_gets_the_drain_call_only_from_localhost(
-    *, rig, fault, took_s, address, calls
-):
+@pytest.mark.parametrize("address", ["127.0.0.1", "10.0.0.1"])
+async def test_no_request_makes_the_drain_call_of_an_unreadable_pod(rig, fault, took_s, address):
     async with rig.running():
         vars(rig.pod).update(fault)
         assert await rig.hook(address=address) == (200, took_s)
-    assert rig.worker.calls == calls
+        assert await rig.hook(address=address, own="true") == (200, took_s - 5)
+        await asyncio.sleep(60)
+    assert rig.worker.calls == []
+
+
+@pytest.mark.parametrize("sets_cost", [True, False])
+async def test_sigterm_after_the_own_hook_makes_the_drain_call_and_waits_for_work(rig, sets_cost):
+    async with rig.running(sets_cost=sets_cost):
+        rig.worker.page, rig.pod.error = "running 1", ForbiddenError("No.")
+        set_later(29.5, rig.worker, page="running 0")
+        application = asyncio.create_task(rig.hook())
+        assert await rig.hook(own="true") == (200, 0)
+        await rig.sidecar.finish_hooks()
+        assert await application == (200, 30)
+    assert rig.worker.calls == ["POST"]
 
 
 async def test_hook_waits_for_work_and_makes_the_drain_call_once_the_deletion_is_known(rig):

@@ -103,11 +103,9 @@ async def test_hook_of_a_pod_that_stays_closes_no_connection():
 
 
 @pytest.mark.virtual_time
-async def test_pod_that_cannot_be_read_keeps_connections_again_if_no_sigterm_follows():
+async def test_pod_that_cannot_be_read_keeps_its_connections_whoever_calls_the_hook():
     async with running(has_token=False) as rig:
         assert await rig.hook(is_deleted=False) == (200, 5)
-        assert rig.proxy.is_closing
-        await asyncio.sleep(35)
         assert not rig.proxy.is_closing
 
 

@@ -1,15 +1,15 @@
 """The preStop hook of a member whose start delay and period are a minute each."""
 
 import asyncio
-from contextlib import asynccontextmanager, closing
+from contextlib import asynccontextmanager
 
 import pytest
 
 from springtide.edge.cluster.errors import ForbiddenError
 from springtide.edge.serving import HttpRequest
 from springtide.replicas.member.pod_client import PodClient
-from springtide.replicas.member.prestop import DRAINED, NOT_DELETED, TIMED_OUT, PreStopHook
-from springtide.replicas.member.shutdown import drain
+from springtide.replicas.member.prestop import DRAINED, NOT_DELETED, TIMED_OUT, UNKNOWN, PreStopHook
+from springtide.replicas.member.shutdown import drain, run_with_hook
 from tests.support.fakes.sidecar_pod import FakePod, set_later
 from tests.support.harness.members import fleet, seconds_until
 
@@ -26,8 +26,7 @@ async def serving(*, is_in_pod=True, is_loaded=True):
         client = PodClient(pod.connect, name="chat", namespace="ml", log=member.log)
         read_pod = client.read_for_hook if is_in_pod else None
         await seconds_until(lambda: member.labels == (True, is_loaded))
-        with closing(PreStopHook(member.controller, read_pod, log=member.log)) as hook:
-            yield member, pod, hook
+        yield member, pod, PreStopHook(member.controller, read_pod, log=member.log)
 
 
 async def call(hook, *, seconds="300", address="10.0.0.1", is_admin=False, **query):
@@ -40,7 +39,7 @@ async def call(hook, *, seconds="300", address="10.0.0.1", is_admin=False, **que
     return response, pytest.approx(loop.time() - start_s, abs=1.5)
 
 
-@pytest.mark.parametrize("address", ["10.0.0.1", "127.0.0.6", ""])
+@pytest.mark.parametrize("address", ["10.0.0.1", "127.0.0.1", "::1", ""])
 async def test_pod_that_stays_is_not_drained(address):
     async with serving() as (member, _, hook):
         assert await call(hook, address=address) == (NOT_DELETED, 0)
@@ -49,21 +48,17 @@ async def test_pod_that_stays_is_not_drained(address):
         assert not hook.exit_requested.is_set()
 
 
-@pytest.mark.parametrize(
-    "caller", [{"address": "127.0.0.1"}, {"address": "::1"}, {"is_admin": True}]
-)
-async def test_trusted_call_drains_a_pod_that_stays_on_the_round_schedule(caller):
+async def test_call_with_a_credential_drains_a_pod_that_stays_on_the_round_schedule():
     async with serving() as (member, _, hook):
         member.holds_state = False
-        assert await call(hook, seconds="0", **caller) == (TIMED_OUT, 0)
+        assert await call(hook, seconds="0", is_admin=True) == (TIMED_OUT, 0)
         assert await seconds_until(lambda: member.labels == OUT) == pytest.approx(120, abs=1)
         assert hook.exit_requested.is_set()
 
 
-@pytest.mark.parametrize("error", [None, DENIED])
-async def test_deleted_pod_without_state_waits_only_for_proxies_even_after_sigterm(error):
+async def test_deleted_pod_without_state_waits_only_for_proxies_even_after_sigterm():
     async with serving() as (member, pod, hook):
-        member.holds_state, pod.is_deleted, pod.error = False, True, error
+        member.holds_state, pod.is_deleted = False, True
         assert await call(hook) == (DRAINED, 5)
         assert await drain(member.controller, timeout_s=0.5)
         await asyncio.sleep(60)
@@ -97,35 +92,95 @@ async def test_deleted_pod_waits_for_state_from_before_its_member_started():
     ("is_deleted", "result", "labels"),
     [(False, (NOT_DELETED, 50), SERVING), (True, (TIMED_OUT, 60), MOVING)],
 )
-async def test_unreadable_pod_drains_until_the_api_server_says(is_deleted, result, labels):
+async def test_unreadable_pod_serves_and_holds_the_hook_until_the_api_server_says(
+    is_deleted, result, labels
+):
     async with serving() as (member, pod, hook):
         pod.is_deleted, pod.error = is_deleted, DENIED
         set_later(49, pod, error=None)
         calling = asyncio.create_task(call(hook, seconds="60"))
         await asyncio.sleep(45)
-        assert member.labels == MOVING
+        assert member.labels == SERVING
         assert await calling == result
         await asyncio.sleep(1)
         assert (member.labels, member.controller.snapshot().is_stopping) == (labels, is_deleted)
 
 
 @pytest.mark.parametrize("is_in_pod", [True, False])
-@pytest.mark.parametrize(("holds_state", "labels"), [(True, MOVING), (False, OUT)])
-async def test_member_returns_if_no_sigterm_follows_the_hook(is_in_pod, holds_state, labels):
+@pytest.mark.parametrize(
+    ("holds_state", "query", "result"),
+    [
+        (True, {}, (TIMED_OUT, 40)),
+        (False, {}, (UNKNOWN, 5)),
+        (False, {"delay": "20"}, (UNKNOWN, 20)),
+        (True, {"until": "proxies"}, (UNKNOWN, 5)),
+        (True, {"own": "true"}, (UNKNOWN, 0)),
+    ],
+)
+async def test_no_request_drains_an_unreadable_pod(is_in_pod, holds_state, query, result):
     async with serving(is_in_pod=is_in_pod) as (member, pod, hook):
         member.holds_state, pod.error = holds_state, DENIED
-        for _ in range(2):
-            await call(hook, seconds="10")
-            assert member.labels == labels
-            assert 29 < await seconds_until(lambda: member.labels == SERVING) < 34
-        assert member.controller.snapshot().floor == 1
+        calling = asyncio.create_task(call(hook, seconds="40", address="127.0.0.1", **query))
+        for _ in range(130):
+            await asyncio.sleep(1)
+            assert (member.labels, hook.is_draining) == (SERVING, False)
+        assert await calling == result
         assert not hook.exit_requested.is_set()
 
 
-async def test_reversible_drain_does_not_pass_the_probe_of_a_starting_member():
-    async with serving(is_in_pod=False, is_loaded=False) as (member, _, hook):
-        await call(hook, seconds="10")
-        assert member.controller.snapshot().is_starting
+async def test_unreadable_pod_without_a_stateful_check_holds_the_hook_for_its_period():
+    async with serving(is_in_pod=False) as (member, _, hook):
+        member.controller.set_stateful_check(None)
+        assert await call(hook) == (UNKNOWN, 65)
+
+
+def stopped(member, hook, **options):
+    """Start what follows a SIGTERM."""
+    sigterm = asyncio.Event()
+    sigterm.set()
+    return asyncio.create_task(run_with_hook(member.controller, hook, stop=sigterm, **options))
+
+
+@pytest.mark.parametrize("fault", [{"error": DENIED}, {"delay_s": 600}], ids=["down", "slow"])
+async def test_sigterm_after_the_own_hook_drains_an_unreadable_pod(fault):
+    async with serving() as (member, pod, hook):
+        vars(pod).update(fault)
+        application = asyncio.create_task(call(hook))
+        await call(hook, own="true")
+        stopping = stopped(member, hook)
+
+        assert await seconds_until(lambda: member.labels == MOVING) < 5
+        await asyncio.sleep(20)
+        assert not application.done()
+        member.holds_state = False
+        assert await seconds_until(lambda: application.done() and stopping.done()) < 3
+        assert (application.result()[0], stopping.result()) == (DRAINED, True)
+
+
+async def test_drain_on_sigterm_ends_with_the_grace_period():
+    async with serving(is_in_pod=False) as (member, _, hook):
+        await call(hook, own="true")
+        stopping = stopped(member, hook, grace_s=20)
+        assert await seconds_until(stopping.done) == pytest.approx(20, abs=1)
+        assert not stopping.result()
+
+
+@pytest.mark.parametrize(("after_s", "error"), [(31, DENIED), (1, None)], ids=["late", "stays"])
+async def test_sigterm_with_another_cause_keeps_the_round_schedule(after_s, error):
+    async with serving() as (member, pod, hook):
+        member.holds_state, pod.error = False, DENIED
+        await call(hook, own="true")
+        await asyncio.sleep(after_s)
+        pod.error = error
+        assert await seconds_until(stopped(member, hook).done) >= 120
+
+
+async def test_deletion_that_was_read_outlasts_the_api_server():
+    async with serving() as (member, pod, hook):
+        member.holds_state, pod.is_deleted = False, True
+        await call(hook)
+        pod.error = DENIED
+        assert await call(hook, own="true") == (DRAINED, 5)
 
 
 async def test_delay_waits_for_late_state_and_holds_back_no_other_hook():
@@ -135,15 +190,6 @@ async def test_delay_waits_for_late_state_and_holds_back_no_other_hook():
         set_later(30, member, holds_state=False)
         results = await asyncio.gather(call(hook, delay="20"), call(hook))
         assert list(results) == [(DRAINED, 30), (DRAINED, 5)]
-
-
-async def test_delay_does_not_keep_an_unreadable_pod_out_of_service():
-    async with serving(is_in_pod=False) as (member, _, hook):
-        member.holds_state = False
-        delayed = asyncio.create_task(call(hook, delay="60"))
-        await call(hook)
-        assert await seconds_until(lambda: member.labels == SERVING) < 34
-        assert await delayed == (DRAINED, 60)
 
 
 async def test_hook_until_proxies_stops_the_member_and_leaves_its_state():

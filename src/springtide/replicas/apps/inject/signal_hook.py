@@ -13,7 +13,7 @@ from springtide.replicas.apps.manifests.options import Document
 HOOK_NAME: Final = "springtide-prestop-v1"
 """The script's `$0`, by which a later run knows it. The sidecar's port and path follow."""
 _ADDRESS: Final = "SPRINGTIDE_POD_IP"
-"""A call from localhost would drain a member after a failed liveness probe too."""
+"""Only its pod has this variable, so a copy of the script signals no process elsewhere."""
 # These images have bash, as their scripts need it. The mount namespace tells this container's
 # processes from those of the pod or the node, which it may see too.
 _SCRIPT: Final = rf""": "${{{_ADDRESS}:?run this only in its pod}}"

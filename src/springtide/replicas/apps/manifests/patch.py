@@ -11,6 +11,7 @@ from springtide.base.annotations import REPLICA
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions, object_name
 from springtide.replicas.model.limits import DRAIN_S_MAX
 from springtide.replicas.model.settings import ReplicaSettings
+from springtide.replicas.wire.sidecar_api import ADMIN_FOLDER
 
 POLLING_MARGIN_MS: Final = 5_000
 """Total allowance for label polling, the application's checks and detecting the drain."""
@@ -41,11 +42,16 @@ TOKEN_VOLUME: Final[Document] = {
         ]
     },
 }
+# Node autoscalers evict no pod with an emptyDir on disk.
+ADMIN_VOLUME: Final[Document] = {
+    "name": "springtide-admin",
+    "emptyDir": {"medium": "Memory", "sizeLimit": "1Mi"},
+}
 
 
 def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
     workload = settings.workload
-    hook = _hook(settings, choices, _port(choices.prestop_port))
+    hook = _hook(settings, choices, _port(choices.prestop_port), "&own=true")
     container = {
         "name": choices.container,
         "env": list(environment(settings, choices)),
@@ -54,23 +60,29 @@ def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document
     }
     if choices.needs_probe:
         container["readinessProbe"] = _probe(choices)
-    # A sidecar up to 0.5.0 also drains for a failed liveness probe, and must then restart.
-    query = "" if choices.is_light else "&exit=true"
     # The kubelet stops containers in parallel, and a hook delays only its own container.
     applications = [
         {"name": name}
-        | _hook(
-            settings, choices, choices.prestop_number, query + choices.hook_queries.get(name, "")
-        )
+        | _hook(settings, choices, choices.prestop_number, choices.hook_queries.get(name, ""))
         for name in choices.app_containers
         if name not in choices.hooked_containers
     ]
-    lists: dict[str, list[Document]] = {"containers": applications, "initContainers": []}
+    lists: dict[str, list[Document]] = {
+        "containers": applications,
+        "initContainers": [],
+        "volumes": [],
+    }
     lists["initContainers" if choices.is_native_sidecar else "containers"].insert(0, container)
+    # Only the member mounts these, so the other containers stay without a credential.
+    mounts: list[Document] = []
     if choices.mounts_token:
-        # Only the member gets it, so the other containers stay without one.
-        mount = {"name": TOKEN_VOLUME["name"], "mountPath": ACCOUNT_FOLDER, "readOnly": True}
-        container["volumeMounts"], lists["volumes"] = [mount], [TOKEN_VOLUME]
+        mounts.append({"name": TOKEN_VOLUME["name"], "mountPath": ACCOUNT_FOLDER, "readOnly": True})
+        lists["volumes"].append(TOKEN_VOLUME)
+    if choices.is_sidecar and not choices.is_light:
+        mounts.append({"name": ADMIN_VOLUME["name"], "mountPath": ADMIN_FOLDER})
+        lists["volumes"].append(ADMIN_VOLUME)
+    if mounts:
+        container["volumeMounts"] = mounts
     # A strategic merge puts containers in the order of the patch.
     position = {name: index for index, name in enumerate(choices.container_order)}
     lists["containers"].sort(key=lambda entry: position.get(entry["name"], 0))
@@ -125,7 +137,7 @@ def _probe(options: ManifestOptions) -> Document:
 
 
 def _hook(
-    settings: ReplicaSettings, options: ManifestOptions, port: str | int, query: str = ""
+    settings: ReplicaSettings, options: ManifestOptions, port: str | int, query: str
 ) -> Document:
     timeout_s = min(grace_s(settings, options) - options.stop_s, int(DRAIN_S_MAX))
     request = {"path": f"{PRESTOP}?timeout={timeout_s}{query}", "port": port}

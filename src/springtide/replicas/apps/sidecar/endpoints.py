@@ -24,8 +24,9 @@ ABOUT: Final = ApiInfo(
     title="springtide replicas",
     version="v1",
     description=(
-        "Status, manual overrides and the preStop hook of one member of a stateful service. If a "
-        "token file is configured, these calls require the bearer token; probes are exempt."
+        "Status, manual overrides and the preStop hook of one member of a stateful service. Except "
+        "on the sidecar's socket, overrides require the bearer token. If a token file is "
+        "configured, so do the other calls; probes are exempt."
     ),
 )
 
@@ -98,11 +99,17 @@ PRESTOP: Final = Endpoint(
             description="If proxies, return after the least wait, although work is left.",
         ),
         Parameter(
+            name="own",
+            description="If true, and the pod cannot be read, return at once and drain on SIGTERM.",
+        ),
+        Parameter(
             name="exit",
-            description="If true, the process exits after a drain ordered from localhost or the admin API.",
+            description="If true, the process exits after a drain ordered with a credential.",
         ),
     ),
 )
+HARMLESS: Final = (STATUS, MEMBERS, CONFIGURATION, PRESTOP)
+"""These need no credential, without which the hook drains only a deleted pod."""
 STARTED: Final = Endpoint(
     method="GET",
     path="/hpa/started",

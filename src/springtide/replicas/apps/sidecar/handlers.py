@@ -2,7 +2,6 @@
 
 import hmac
 from collections.abc import Awaitable, Callable
-from functools import partial
 from typing import Final, TypeVar
 
 import msgspec
@@ -30,6 +29,7 @@ from springtide.replicas.member.prestop import PRESTOP_S, PreStopHook, ReadPod
 from springtide.replicas.model.limits import REPLICAS_MAX, RoundSchedule
 from springtide.replicas.store import StoreFault
 from springtide.replicas.wire.sidecar_api import (
+    ADMIN_FOLDER,
     OrderAsked,
     RecoveredAsked,
     ReleaseAsked,
@@ -53,6 +53,13 @@ STORE_S_MAX: Final = 8.0
 """Shorter than the timeout of the command-line client, which then prints the reason."""
 STATUS_AGE_S_MAX: Final = 60.0
 """Readiness fails when the store's last confirmation is older than this."""
+ADMIN: Final = "admin"
+"""The name of a client that has shown a credential."""
+_NO_TOKEN: Final = text_response(
+    "This call needs a credential. Run the command in the sidecar's container, which must have a "
+    f"volume at {ADMIN_FOLDER}; or set process.tokenFile, and send that token.",
+    401,
+)
 
 T = TypeVar("T")
 
@@ -92,12 +99,12 @@ class SidecarHandlers:
         )
 
     def routes(self) -> tuple[Route, ...]:
-        """Return the routes of the admin listener."""
+        """Return the routes of the admin API. They need one of the guards."""
         return (
             Route(endpoint=endpoints.STATUS, answer=self._status),
             Route(endpoint=endpoints.MEMBERS, answer=self._members),
             Route(endpoint=endpoints.CONFIGURATION, answer=self._configuration),
-            Route(endpoint=endpoints.PRESTOP, answer=partial(self.hook.answer, is_admin=True)),
+            Route(endpoint=endpoints.PRESTOP, answer=self._prestop),
             self._override_route(endpoints.REPLICAS, OrderAsked, self._replicas),
             self._override_route(endpoints.SCHEDULE, ScheduleAsked, self._schedule),
             self._override_route(endpoints.SHUTDOWN, ShutdownAsked, self._shutdown),
@@ -122,9 +129,14 @@ class SidecarHandlers:
         )
 
     async def guard(self, route: Route, asked: HttpRequest) -> str | HttpResponse:
-        """Require the bearer token, except on public endpoints."""
-        if route.endpoint.is_public or not self._token_file:
+        """Require the bearer token on the admin port. Without one, a member takes no orders there.
+
+        Loopback is no credential, because the server shares it.
+        """
+        if route.endpoint.is_public:
             return ""
+        if not self._token_file:
+            return "" if route.endpoint in endpoints.HARMLESS else _NO_TOKEN
         try:
             expected = bearer(self._token_file)["Authorization"]
         except HttpConfigError as error:
@@ -135,7 +147,14 @@ class SidecarHandlers:
             return text_response(
                 "A valid token is required: send Authorization: Bearer TOKEN.", 401
             )
-        return ""
+        return ADMIN
+
+    async def socket_guard(self, _route: Route, _asked: HttpRequest) -> str | HttpResponse:
+        """Whoever can open the socket has its volume, and needs no token."""
+        return ADMIN
+
+    async def _prestop(self, request: HttpRequest) -> HttpResponse:
+        return await self.hook.answer(request, is_admin=request.client == ADMIN)
 
     async def _status(self, _request: HttpRequest) -> HttpResponse:
         return HttpResponse(body=msgspec.json.encode(to_status_page(self._controller.snapshot())))

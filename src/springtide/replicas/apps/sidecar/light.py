@@ -100,8 +100,13 @@ class LightSidecar(Collector):
             error_response=_no_route,
             tasks=[self.follow_load, self.mark_until_counted, self.mark_work_left],
             readiness=readiness,
-            before_drain=self._hook.wait_for_calls,
+            before_drain=self.finish_hooks,
         )
+
+    async def finish_hooks(self) -> None:
+        """SIGTERM has come."""
+        await self._hook.drain_on_sigterm()
+        await self._hook.wait_for_calls()
 
     def collect(self) -> Iterator[GaugeMetricFamily]:
         """The gauge has no sample while the load is unknown."""
@@ -123,7 +128,6 @@ class LightSidecar(Collector):
                     self._stop.set()
                 await asyncio.sleep(self._poll_s)
         finally:
-            self._hook.close()
             self._requests.close()
 
     async def mark_until_counted(self) -> None:

@@ -2,14 +2,16 @@
 
 import asyncio
 import signal
+from contextlib import AsyncExitStack
 from functools import partial
 from typing import Final
 
 from springtide.edge.json_log import Log
+from springtide.edge.serving import Listener
 from springtide.replicas import ReplicaController
 from springtide.replicas.apps.sidecar.application import ApplicationClient
 from springtide.replicas.apps.sidecar.handlers import SidecarHandlers
-from springtide.replicas.member.shutdown import run_until_stopped
+from springtide.replicas.member.shutdown import run_with_hook
 from springtide.runtime.service import Listeners, Service, running_service
 
 BODIES_BYTES: Final = 1 << 20
@@ -34,7 +36,7 @@ class SidecarServer:
         self._grace_s = grace_s
         self._log = log
 
-    async def run(self, endpoints: Listeners) -> bool:
+    async def run(self, endpoints: Listeners, admin_socket: Listener | None = None) -> bool:
         """Serve until SIGTERM or SIGINT, then drain; return whether the drain completed."""
         service = Service(
             routes=self._handlers.routes(),
@@ -53,13 +55,21 @@ class SidecarServer:
             ],
         )
         # The member stays ready and reachable until it has drained.
-        async with running_service(service, endpoints, log=self._log):
+        async with AsyncExitStack() as stack:
+            await stack.enter_async_context(running_service(service, endpoints, log=self._log))
+            if admin_socket is not None:
+                admin = Service(
+                    routes=self._handlers.routes(),
+                    guard=self._handlers.socket_guard,
+                    bodies_bytes_max=BODIES_BYTES,
+                )
+                listeners = Listeners(calls=admin_socket)
+                await stack.enter_async_context(running_service(admin, listeners, log=self._log))
             await self._controller.start()
             self._log("serving", host=endpoints.calls.host, port=endpoints.calls.port)
-            was_drained = await run_until_stopped(self._controller, grace_s=self._grace_s)
+            was_drained = await run_with_hook(self._controller, self._hook, grace_s=self._grace_s)
             if was_drained:
                 await self._hook.wait_for_calls()
-        self._hook.close()
         self._log("stopped", was_drained=was_drained)
         return was_drained
 

@@ -138,13 +138,13 @@ class ProcessEntry(Strict, frozen=True, kw_only=True):
     """The admin and metrics listeners."""
 
     bind_address: str = "127.0.0.1:9398"
-    """Address of the admin API."""
+    """Address of the admin API. Without `tokenFile`, this port takes no overrides."""
     metrics_bind_address: str = ":9399"
     """Plain HTTP address for metrics and probes; empty disables it."""
     token_file: str = ""
-    """Bearer token of the admin API. Required unless it listens on loopback."""
-    prestop_on_metrics: bool = False
-    """Serve `/hpa/prestop` on the metrics port for the kubelet. It drains a deleted pod."""
+    """Bearer token of the admin API's port. Required unless it listens on loopback."""
+    prestop_on_metrics: bool = True
+    """Serve `/hpa/prestop` on the metrics port for the kubelet. It drains only a deleted pod."""
 
 
 class MemberSections(Protocol):
@@ -282,7 +282,7 @@ def _check_process(entry: ProcessEntry, origin: Origin) -> None:
     if entry.token_file or host == "localhost" or _is_loopback(host):
         return
     reason = (
-        f"{entry.bind_address} would expose manual overrides without authentication; listen on "
+        f"{entry.bind_address} would expose the status and configuration without authentication; listen on "
         "127.0.0.1, or set tokenFile."
     )
     raise origin.error(("process", "bindAddress"), reason)

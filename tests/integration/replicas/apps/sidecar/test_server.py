@@ -106,8 +106,9 @@ async def running(
     index: int = 1,
     load: float = 10,
     token_file: str = "",
+    is_guarded: bool = False,
 ) -> AsyncIterator[Member]:
-    """Run a sidecar, optionally with an application."""
+    """Run a sidecar, optionally with an application. Unless it `is_guarded`, it answers as on its socket."""
     log = MemberLog()
     controller = ReplicaController(
         QUICK,
@@ -138,7 +139,7 @@ async def running(
             RouteTable(handlers.routes()),
             budget=BodyBudget(1 << 20),
             tell_bug=lambda path, bug: log("bug", path=path, bug=repr(bug)),
-            guard=handlers.guard,
+            guard=handlers.guard if is_guarded or token_file else handlers.socket_guard,
         ),
         drain_s=0.1,
     )
@@ -292,6 +293,21 @@ async def test_request_without_a_token_reaches_only_probes(tmp_path: Path) -> No
         healthy, _ = await member.request("GET", "/healthz")
 
         assert (denied, healthy) == (401, 200)
+
+
+async def test_loopback_orders_nothing_on_a_port_without_a_token() -> None:
+    async with running(is_guarded=True) as member:
+        await until(member.controller.is_leader)
+        served = set()
+        for endpoint in ENDPOINTS:
+            path = f"{endpoint.path}?timeout=0.1&exit=true"
+            status, _ = await member.request(endpoint.method, path, {"replicas": 6})
+            if status != 401 and not endpoint.is_public:
+                served.add(endpoint.path)
+
+        assert served == {"/v1/status", "/v1/members", "/v1/configuration", "/hpa/prestop"}
+        assert member.controller.snapshot().ordered is None
+        assert not member.controller.snapshot().is_stopping
 
 
 async def test_prestop_hook_waits_for_the_drain() -> None:

@@ -252,6 +252,7 @@ def test_full_mode_completes_a_configuration_that_the_sidecar_reads(inject, tmp_
         "springtide-config",
         "keys",
         "springtide-token",
+        "springtide-admin",
     ]
     assert "PodDisruptionBudget" not in output.kinds
 

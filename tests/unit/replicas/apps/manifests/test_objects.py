@@ -247,7 +247,9 @@ def test_patch_sets_identity_variables_prestop_hook_and_grace_period() -> None:
     label = "metadata.labels['apps.kubernetes.io/pod-index']"
     assert env["ORDINALS_START"]["value"] == "5"
     assert env["POD_INDEX"]["valueFrom"]["fieldRef"]["fieldPath"] == label
-    assert container["lifecycle"]["preStop"]["httpGet"]["path"] == "/hpa/prestop?timeout=155"
+    assert (
+        container["lifecycle"]["preStop"]["httpGet"]["path"] == "/hpa/prestop?timeout=155&own=true"
+    )
     assert template["spec"]["terminationGracePeriodSeconds"] == (60 + 65) + (10 + 15 + 5) + 30
     assert "metadata" not in template
 
@@ -257,7 +259,7 @@ def test_patch_uses_the_configured_minimum_grace_period() -> None:
 
     (container,) = spec["containers"]
     assert spec["terminationGracePeriodSeconds"] == 600
-    assert container["lifecycle"]["preStop"]["httpGet"]["path"].endswith("timeout=570")
+    assert container["lifecycle"]["preStop"]["httpGet"]["path"].endswith("timeout=570&own=true")
 
 
 def test_deployment_patch_has_no_index_variables() -> None:
