@@ -167,6 +167,13 @@ ui: ## Refresh the UI's copy of Preact, and format and lint its scripts (needs N
 kubectl: setup ## Download kubectl and helm for the tests into the user's cache
 	@$(BIN)/python tools/kubectl.py
 
+.PHONY: helm3
+helm3: $(CACHE)/helm-3/bin/helm ## Download Helm 3 for the tests into the user's cache (needs micromamba)
+
+$(CACHE)/helm-3/bin/helm:
+	micromamba create --quiet --yes --prefix $(CACHE)/helm-3 --override-channels \
+		--channel conda-forge 'kubernetes-helm=3.19'
+
 .PHONY: controlplane
 controlplane: setup ## Build the test control plane into the user's cache (needs Go)
 	@$(BIN)/python tools/controlplane/build.py
@@ -236,7 +243,7 @@ nightly: setup ## Run the slow checks whose turn it is today
 	@$(BIN)/python -m tools.parts --night=$$(date -u +%F) $(ARGS)
 
 .PHONY: e2e
-e2e: controlplane addons kubectl kubelet haproxy ## Run the tests against a real control plane, kubelet, etcd and Prometheus (needs Go)
+e2e: controlplane addons kubectl helm3 kubelet haproxy ## Run the tests against a real control plane, kubelet, etcd and Prometheus (needs Go)
 	$(PYTEST) -n $(E2E_JOBS) -m e2e $(ARGS)
 
 $(CACHE)/kubernetes-%/bin/kube-apiserver:

@@ -50,6 +50,11 @@ def helm_path() -> Path:
     return Path(os.environ.get("SPRINGTIDE_HELM") or cache_path().with_name("helm"))
 
 
+def helm3_path() -> Path:
+    """Return the path of Helm 3, which `make helm3` downloads; SPRINGTIDE_HELM3 overrides it."""
+    return Path(os.environ.get("SPRINGTIDE_HELM3") or cache_path().parents[1] / "helm-3/bin/helm")
+
+
 def cache_path() -> Path:
     home = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
     return Path(home) / "springtide" / f"kubectl-{VERSION}" / "kubectl"

@@ -1,11 +1,14 @@
 # RBAC for the members of the StatefulSet `chat`: patch their pods and coordinate through four objects in their
 # namespace. They cannot scale anything. Replace `chat` and `default` with your workload and namespace, and update the
 # object names if the store configuration overrides them.
+# No container gets the token by itself. `springtide replicas manifest --patch` mounts it in a sidecar alone, and a pod
+# that embeds the library sets `automountServiceAccountToken: true`.
 apiVersion: v1
 kind: ServiceAccount
 metadata:
   name: chat
   namespace: default
+automountServiceAccountToken: false
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

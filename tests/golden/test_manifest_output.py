@@ -52,7 +52,8 @@ def test_manifests_match_golden(
     kind = "Deployment" if fields else "StatefulSet"
     installed.write_bytes(msgspec.json.encode(workload(kind)))
 
-    run(["replicas", "manifest", f"--config={config}", f"--workload={installed}", *options])
+    inputs = (f"--config={config}", f"--workload={installed}", "--service-account=chat")
+    run(["replicas", "manifest", *inputs, *options])
 
     assert_golden(GOLDEN / name, capsys.readouterr().out)
 

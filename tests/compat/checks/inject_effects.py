@@ -4,6 +4,7 @@ A release holds them for all of its own outputs. It holds them for a chart itsel
 upgrade steps name a change.
 """
 
+import json
 from urllib.parse import parse_qsl, urlsplit
 
 from tests.compat.checks.commands_0_6_0 import hook_path, template_of
@@ -50,13 +51,14 @@ CASES = {
 
 
 def inject(workspace, inputs):
-    """`inputs` has the objects by `CASE, MODE`, and so has the result."""
+    """`inputs` has the objects by `CASE, MODE`, and so has the result. A refusal has none."""
     commands = {}
     for key, items in inputs.items():
         case, mode = key.split(", ")
-        command = f"replicas inject --image sidecar:1 --server vllm {CASES[case][1]}"
+        command = f"replicas inject --image sidecar:1 --server vllm -o json {CASES[case][1]}"
         commands[key] = [*command.split(), *MODES[mode], "-f", workspace.list_file(items)]
-    return {key: report["items"] for key, (_, report) in workspace.reports(commands).items()}
+    results = workspace.batch(commands)
+    return {key: json.loads(done.stdout or "{}").get("items", []) for key, done in results.items()}
 
 
 def charts_except(omitted):
@@ -82,6 +84,8 @@ def effects_on_outputs(workspace, fixtures, *omitted):
 
 def effects(items):
     """The accounts are a list, which may not grow: a printed one overwrites the cluster's."""
+    if not items:
+        return "refused"
     template = template_of(items)
     pod = template["spec"]
     bindings = [item for item in items if item["kind"] == "RoleBinding"]

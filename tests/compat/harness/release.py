@@ -92,7 +92,7 @@ class Release(msgspec.Struct, frozen=True, kw_only=True):
         for line in (ROOT / "tests/corrected-results.txt").read_text("utf-8").splitlines():
             subject, _, reason = line.partition(" # ")
             version, _, check = with_versions(subject.strip()).partition(" ")
-            is_correctable = check.startswith(("json:", "stored:"))
+            is_correctable = check.startswith(("json:", "stored:", "objects:"))
             if version == self.version and is_correctable and reason.strip():
                 reasons[check] = reason
         return reasons

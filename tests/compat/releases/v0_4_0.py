@@ -168,6 +168,17 @@ def why_by_name(workspace, name):
     }
 
 
+def manifest_with_own_account(workspace):
+    """After the upgrade steps: the server has no token, and the account is asked for."""
+    name, line = "inputs/own-account.yaml", "      serviceAccountName: member\n"
+    text = (FIXTURES / name).read_text("utf-8")
+    path = workspace.new_path("own-account.yaml")
+    path.write_text(text.replace(line, f"{line}      automountServiceAccountToken: false\n"))
+    command = f"{MANIFEST} --workload {path} --service-account member"
+    (seen,) = printed_objects(workspace, FIXTURES, command).values()
+    return {f"objects: {MANIFEST} --workload {name}": seen}
+
+
 def respond_as_prometheus(request):
     """One busy card, for those who send the token, the tenant and the matcher."""
     headers = request.headers
@@ -275,8 +286,8 @@ RELEASE = Release(
                 FIXTURES,
                 f"{MANIFEST} -n game",
                 f"{MANIFEST} -n game --service-account member",
-                f"{MANIFEST} --workload inputs/own-account.yaml",
-            )
+            ),
+            job(manifest_with_own_account),
         ],
         "prices": [job(zonal_prices, FIXTURES, "stored/prices-by-zone.csv")],
     },

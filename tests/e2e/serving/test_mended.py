@@ -8,6 +8,7 @@ import pytest
 
 from springtide.replicas.apps.manifests.patch import ACCOUNT_FOLDER
 from tests.e2e.support.kubelet.configuration import IMAGE
+from tests.e2e.support.replicas.stack_base import springtide
 from tests.e2e.support.serving import manifests
 from tests.e2e.support.serving.cluster import serving_cluster, skip_reason
 from tests.e2e.support.serving.injected import inject, plain, server_options
@@ -130,6 +131,40 @@ def test_pod_passes_its_limit_range_and_only_the_sidecar_has_a_token(workload):
 
     assert pod["status"]["qosClass"] == "Guaranteed"
     assert [ACCOUNT_FOLDER in str(entry) for entry in pod["spec"]["containers"]] == [False, True]
+
+
+@pytest.mark.parametrize("options", [(), ("--target-load=10", "--max=4")], ids=["light", "full"])
+def test_server_with_an_account_of_its_own_has_no_token(workload, options):
+    service, body = chart(workload)
+    body["spec"]["template"]["spec"]["serviceAccountName"] = workload.name
+
+    pod = start(workload, [obj("ServiceAccount", workload.name), service, body], *options)
+
+    script = f"test -s {ACCOUNT_FOLDER}/token && echo yes || echo no"
+    found = {
+        name: workload.execute(pod["metadata"]["name"], name, "sh", "-c", script).strip()
+        for name in (manifests.SERVER, "springtide")
+    }
+    assert found == {manifests.SERVER: "no", "springtide": "yes"}
+
+
+def test_apply_that_drops_the_count_deletes_no_pod(workload):
+    """The pods stay as they are, since only the field differs between the two manifests."""
+    options = (*server_options(workload), "--target-load=10", "--min=3", "--max=4")
+    objects = inject(workload, [manifests.service(workload.name), plain(workload, 3)], *options)
+    workload.apply(*objects.values())
+    pods = workload.wait_for_pods(3)
+    del objects["Deployment"]["spec"]["replicas"]
+    access = f"--kubeconfig={workload.plane.kubeconfig('admin')}"
+
+    springtide("replicas", "keep-count", f"deployment/{workload.name}", access)
+    workload.apply(*objects.values())
+
+    def living():
+        found = workload.pods().items()
+        return {name for name, pod in found if "deletionTimestamp" not in pod["metadata"]}
+
+    consistently(living, lambda names: names == pods, for_s=5)
 
 
 def test_pod_without_a_role_finishes_its_session(workload):

@@ -48,7 +48,9 @@ def server(**fields):
 
 def workload(*containers, name="chat", kind="Deployment", **pod):
     labels = {"app": name}
-    pod = {"serviceAccountName": "models", "containers": [*containers] or [server()], **pod}
+    if "serviceAccountName" not in pod:
+        pod = {"serviceAccountName": "models", "automountServiceAccountToken": False, **pod}
+    pod = {"containers": [*containers] or [server()], **pod}
     template = {"metadata": {"labels": labels}, "spec": pod}
     return obj(kind, name, spec={"selector": {"matchLabels": labels}, "template": template})
 

@@ -17,7 +17,6 @@ ROOT: Final = Path(__file__).resolve().parents[3]
 STATE_GUIDE: Final = ROOT / "docs" / "guides/replicas-state.md"
 SESSIONS_GUIDE: Final = ROOT / "docs" / "guides/replicas-sessions.md"
 HPA_GUIDE: Final = ROOT / "docs" / "guides/replicas-hpa.md"
-INJECT_REFERENCE: Final = ROOT / "docs" / "reference/replicas-inject.md"
 FILES: Final = ROOT / "examples" / "replicas-rollout"
 BLOCK: Final = re.compile(r"^```(\w*)\n(.*?)^```$", re.MULTILINE | re.DOTALL)
 COMMAND_S_MAX: Final = 60
@@ -26,7 +25,7 @@ COMMAND_S_MAX: Final = 60
 def guide() -> str:
     """Return the sections that a reader follows to roll out with an HPA and back, in their order."""
     steps = [_section(HPA_GUIDE, title) for title in ("Roll out", "The way back", "Operations")]
-    return "".join(steps) + _section(INJECT_REFERENCE, "Keep the count")
+    return "".join(steps)
 
 
 def _section(page: Path, title: str) -> str:

@@ -7,7 +7,7 @@ apiVersion: v1
 kind: Service
 metadata: {name: chat}
 spec:
-  selector: {app: chat}
+  selector: {{ toJson .Values.service.selector }}
   ports:
     - {name: http, port: 80, targetPort: http}
 ---

@@ -167,7 +167,11 @@ def _check_load(
     metavar="FILE",
     help="Patches for the sidecar, its pod and the added objects, as for resources or pull secrets.",
 )
-@click.option("--force", is_flag=True, help="Print the objects even if a check fails.")
+@click.option(
+    "--force",
+    is_flag=True,
+    help="Print the objects even if a check fails, except those of the count and the token.",
+)
 @click.pass_context
 def inject(context: click.Context, /, **flags: Any) -> None:
     given = given_flags(context)

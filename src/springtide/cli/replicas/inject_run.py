@@ -1,8 +1,8 @@
 """Implementation of `springtide replicas inject`."""
 
 import sys
+import textwrap
 from collections.abc import Mapping, Sequence
-from textwrap import TextWrapper
 from typing import Any, Final
 
 from msgspec.structs import replace
@@ -14,14 +14,19 @@ from springtide.cli.output.stderr import write_error
 from springtide.cli.output.terminal import standard_output
 from springtide.cli.replicas.manifest_run import refuse_hpa_flags, report, shared_options
 from springtide.edge import files
-from springtide.replicas.apps.inject.inject import Injection, inject
+from springtide.replicas.apps.inject.inject import inject
+from springtide.replicas.apps.inject.next_steps import NextStep
 from springtide.replicas.apps.inject.request import InjectRequest
 from springtide.replicas.apps.inject.scaling_options import NO_FILE
-from springtide.replicas.apps.manifests import ManifestOutput
+from springtide.replicas.apps.manifests import LintFinding, ManifestOutput
+from springtide.replicas.apps.manifests.finding import LintRule
 from springtide.replicas.wire.workloads import Manifest, SourcedObject, read_manifests
 
 _WINDOW: Final = "--scale-down-window"
 _COLUMNS: Final = 80
+_INDENT: Final = "   "
+_NEVER_FORCED: Final = (LintRule.REPLICAS, LintRule.ACCOUNT)
+"""Whoever passes --force for another error must not lose pods, or give the server a right."""
 
 
 def run(flags: Mapping[str, Any], given: Sequence[str]) -> None:
@@ -55,30 +60,41 @@ def run(flags: Mapping[str, Any], given: Sequence[str]) -> None:
         refuse_hpa_flags(flag for flag in given if flag != _WINDOW)
     manifests, warnings = read_manifests(files.read(flags["paths"], sys.stdin.buffer))
     result = inject(manifests, request)
-    findings = [replace(f, is_fault=False) if flags["force"] else f for f in result.findings]
-    warnings += (*patch_warnings, *result.warnings)
-    report(warnings, findings, ManifestOutput.NOTHING, alternative=", or pass --force")
+    _report(result.findings, (*warnings, *patch_warnings, *result.warnings), force=flags["force"])
     standard_output().write(formats.as_documents(result.documents, flags["output"]))
     mode = "full" if request.config else "light"
     write_error(f"Added the sidecar to {result.workload}, in the {mode} mode.")
+    for note in result.notes:
+        write_error(_wrap(note) if result.steps else note)
+    for step in result.steps_before:
+        _write_step(step, "")
     if result.steps:
-        _write_instructions(result)
-        return
-    for note in result.notes:
-        write_error(note)
-
-
-def _write_instructions(result: Injection) -> None:
-    """Wrap the text. Each command stays on one line, so that it can be pasted."""
-    wrapper = TextWrapper(_COLUMNS, break_long_words=False, break_on_hyphens=False)
-    for note in result.notes:
-        write_error(wrapper.fill(note))
-    write_error("\nOnce this is applied:")
-    wrapper.subsequent_indent = "   "
+        write_error("\nOnce this is applied:")
     for number, step in enumerate(result.steps, start=1):
-        write_error(wrapper.fill(f"{number}. {step.text}"))
-        for command in step.commands:
-            write_error(f"   {command}")
+        _write_step(step, f"{number}. ")
+
+
+def _report(findings: Sequence[LintFinding], warnings: Sequence[str], *, force: bool) -> None:
+    if force:
+        findings = [f if f.rule in _NEVER_FORCED else replace(f, is_fault=False) for f in findings]
+    can_force = not any(f.is_fault and f.rule in _NEVER_FORCED for f in findings)
+    alternative = ", or pass --force" if can_force else ""
+    report(warnings, findings, ManifestOutput.NOTHING, alternative=alternative)
+
+
+def _write_step(step: NextStep, prefix: str) -> None:
+    """Wrap the text. Each command stays on one line, so that it can be pasted."""
+    write_error(_wrap(f"{prefix}{step.text}", indent=_INDENT))
+    for line in step.lines:
+        write_error(f"{_INDENT}{line}")
+    if step.alternative:
+        _write_step(step.alternative, _INDENT)
+
+
+def _wrap(text: str, *, indent: str = "") -> str:
+    return textwrap.fill(
+        text, _COLUMNS, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False
+    )
 
 
 def _read_patches(path: str) -> tuple[list[Manifest], list[str]]:

@@ -19,8 +19,8 @@ from springtide.replicas.apps.manifests import (
     ManifestOutput,
     ScaleDownBehavior,
     ToleranceFallback,
-    build_patch,
     compose,
+    compose_patch,
     find_workload,
     lint,
     resolve_options,
@@ -35,6 +35,7 @@ from springtide.replicas.apps.manifests.configuration import (
 )
 from springtide.replicas.apps.manifests.lint_chart import check_unseen_account
 from springtide.replicas.apps.manifests.options import Document, KubernetesVersion
+from springtide.replicas.apps.manifests.tokens import with_private_token
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.workloads import read_manifests, scaling_objects
 from springtide.wire.source import InputSource
@@ -76,6 +77,7 @@ def run(flags: Mapping[str, Any], given: Sequence[str]) -> None:
     options = (
         fit_options(choices, settings, chart) if chart else resolve_options(choices, settings, None)
     )
+    options = with_private_token(options, chart)
     validate_settings(settings, options, origin=origin)
     if not flags["patch"]:
         _warn_of_takeover(options)
@@ -217,7 +219,7 @@ def report(
 def _write(settings: ReplicaSettings, options: ManifestOptions, flags: Mapping[str, Any]) -> None:
     output: Literal["yaml", "json"] = flags["output"]
     if flags["patch"]:
-        standard_output().write(formats.as_documents((build_patch(settings, options),), output))
+        standard_output().write(formats.as_documents((compose_patch(settings, options),), output))
         return
     documents = compose(settings, options)
     folder = flags["output_dir"]
@@ -225,7 +227,7 @@ def _write(settings: ReplicaSettings, options: ManifestOptions, flags: Mapping[s
         standard_output().write(formats.as_documents(documents, output))
         return
     # kubectl does not recurse by default, so it will not apply the patch as an object.
-    _write_files(f"{folder}/{PATCHES}", (build_patch(settings, options),), output)
+    _write_files(f"{folder}/{PATCHES}", (compose_patch(settings, options),), output)
     _write_files(folder, documents, output)
     write_error(f"Wrote {len(documents)} objects and a patch to {folder}.")
 

@@ -37,9 +37,10 @@ def deploy_member(node: RealNode, name: str, *, is_native_sidecar: bool) -> None
 
     kubectl = StackBase(node.plane, node.plane.layout.folder).kubectl
     # With this much time to stop, a pod that ends has not simply run out of its grace period.
-    options = (f"--config={config}", f"--workload={file}", "--container=member", "--stop-time=300")
+    options = [f"--config={config}", f"--workload={file}", "--container=member", "--stop-time=300"]
     patch = springtide("replicas", "manifest", *options, "--patch")
     file.write_text(kubectl("patch", "--local", "-f", str(file), "--patch", patch, "-o", "json"))
+    options.append(f"--service-account={name}")
     without = (f"--without={kind}" for kind in _UNUSED_KINDS)
     kubectl("apply", "-f", "-", text=springtide("replicas", "manifest", *options, *without))
     kubectl("apply", "-f", str(file))

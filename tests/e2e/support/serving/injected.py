@@ -4,6 +4,7 @@ import json
 import random
 import time
 from contextlib import ExitStack
+from copy import deepcopy
 from typing import Final
 
 import msgspec
@@ -53,13 +54,21 @@ def server_options(workload: ServingWorkload) -> list[str]:
 
 
 def inject(workload: ServingWorkload, objects: list[Object], *options: str) -> dict[str, Object]:
-    """Return the output by kind. Each added container gets only what its image would bring."""
+    """Return the output by kind. Each added container gets only what its image would bring.
+
+    The workload starts at its count, which `inject` would refuse beside an autoscaler.
+    """
+    objects = deepcopy(objects)
+    (body,) = (item for item in objects if item["kind"] == workload.kind)
+    count = body["spec"].pop("replicas", None)
     file = workload.plane.layout.file(f"{workload.name}-chart.json")
     file.write_text(json.dumps(objects))
     output = springtide(
         "replicas", "inject", f"--filename={file}", f"--image={IMAGE}", "-ojson", *options
     )
     by_kind = {item["kind"]: item for item in json.loads(output)["items"]}
+    if count is not None:
+        by_kind[workload.kind]["spec"]["replicas"] = count
     pod = by_kind[workload.kind]["spec"]["template"]["spec"]
     server, sidecar = pod["containers"]
     sidecar["command"] = manifests.SPRINGTIDE

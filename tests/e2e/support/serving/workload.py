@@ -74,9 +74,13 @@ class ServingWorkload:
         patch = springtide("replicas", "manifest", *inputs, "--patch")
         patched = self.kubectl("patch", "--local", "-f", str(file), "--patch", patch, "-o", "json")
         file.write_text(patched)
-        options = ("--allow-scale-down", "--without=PrometheusRule")
+        options = [
+            "--allow-scale-down",
+            "--without=PrometheusRule",
+            f"--service-account={self.name}",
+        ]
         if self.cluster.has_keda:
-            options += ("--metrics-api=keda",)
+            options.append("--metrics-api=keda")
         output = springtide("replicas", "manifest", *inputs, *options)
         objects = {item["kind"]: item for item in yaml.safe_load_all(output)}
 

@@ -3,6 +3,7 @@
 import pytest
 import yaml
 
+from springtide.replicas.apps.manifests.patch import ACCOUNT_FOLDER
 from springtide.wire.k8s.controllers.fields import merge, nest
 from tests.support.builders import charts
 from tests.support.builders.charts import LABELS, obj, run_replicas, server, service
@@ -20,16 +21,23 @@ HOOK = {"preStop": {"httpGet": {"path": "/hpa/prestop?timeout=870", "port": 9399
 ACCOUNT = obj("ServiceAccount", "models")
 
 
-def workload(server_port="http", sidecar_port="metrics", **pod):
+def workload(server_port="http", sidecar_port="metrics", *, has_mount=True, **pod):
     sidecar = {
         "name": "replicas",
         "args": ["replicas", "run", "--config=/config/chat.yaml"],
         "env": [{"name": "POD_NAME"}, {"name": "POD_NAMESPACE"}],
         "ports": [{"name": sidecar_port, "containerPort": 9399}],
         "lifecycle": HOOK,
+        "volumeMounts": [{"name": "token", "mountPath": ACCOUNT_FOLDER}] if has_mount else [],
     }
+    pod = {"automountServiceAccountToken": False} | pod
     application = server(lifecycle=HOOK, ports=[{"name": server_port, "containerPort": 8000}])
     return charts.workload(application, sidecar, terminationGracePeriodSeconds=900, **pod)
+
+
+def automatic(**pod):
+    """Return a workload whose account decides who gets the token."""
+    return workload(has_mount=False, automountServiceAccountToken=None, **pod)
 
 
 @pytest.fixture
@@ -63,33 +71,30 @@ def test_sound_chart_is_silent(manifest):
 def test_pods_get_no_second_budget(manifest, selector, is_printed):
     budget = obj("PodDisruptionBudget", "theirs", spec={"selector": selector})
 
-    assert ("PodDisruptionBudget" in manifest([workload(), budget]).kinds) is is_printed
+    assert ("PodDisruptionBudget" in manifest([workload(), ACCOUNT, budget]).kinds) is is_printed
 
 
 @pytest.mark.parametrize(
-    ("documents", "options", "is_printed", "words"),
+    ("documents", "options", "is_printed"),
     [
-        ([workload(serviceAccountName="chat"), obj("ServiceAccount")], "", False, ""),
-        ([workload(), ACCOUNT], "--service-account models", False, ""),
-        ([workload()], "--service-account models", True, ""),
-        ([workload(), ACCOUNT], "", False, ""),
-        ([workload()], "--without ServiceAccount", False, ""),
-        (
-            [workload()],
-            "",
-            True,
-            "if models is managed elsewhere, the printed ServiceAccount erases",
-        ),
-        ([workload(serviceAccountName="chat")], "", True, "--without ServiceAccount"),
+        ([workload(serviceAccountName="chat"), obj("ServiceAccount")], "", False),
+        ([workload(), ACCOUNT], "--service-account models", False),
+        ([workload()], "--service-account models", True),
+        ([workload(), ACCOUNT], "", False),
+        ([workload()], "--without ServiceAccount", False),
     ],
 )
-def test_account_is_printed_unless_the_input_has_it(
-    manifest, documents, options, is_printed, words
-):
+def test_account_is_printed_unless_the_input_has_it(manifest, documents, options, is_printed):
     output = manifest(documents, options)
 
-    assert ("ServiceAccount" in output.kinds) is is_printed
-    assert words in output.errors if words else not output.errors
+    assert ("ServiceAccount" in output.kinds, output.errors) == (is_printed, "")
+
+
+def test_account_that_the_input_lacks_is_not_overwritten(manifest):
+    output = manifest([workload()])
+
+    assert (output.code, output.text) == (2, "")
+    assert "--without ServiceAccount; to print a bare one" in output.errors
 
 
 @pytest.mark.parametrize(
@@ -106,15 +111,18 @@ def test_account_is_printed_unless_the_input_has_it(
             2,
             "store.kubernetes.selector",
         ),
-        ([workload(automountServiceAccountToken=False)], 2, "API token off"),
-        ([workload(), ACCOUNT | {"automountServiceAccountToken": False}], 2, "API token off"),
+        ([workload(has_mount=False)], 2, "API token off"),
+        ([automatic(), ACCOUNT | {"automountServiceAccountToken": False}], 2, "API token off"),
         ([workload("metrics", "member")], 2, "--metrics-port member"),
     ],
 )
 def test_setup_that_cannot_work_is_named_and_still_gets_its_objects(
     manifest, documents, code, words
 ):
-    checked, printed = manifest(documents, "--check"), manifest(documents)
+    checked, printed = (
+        manifest(documents, "--check"),
+        manifest(documents, "--service-account models"),
+    )
 
     assert (checked.code, printed.code) == (code, 0)
     assert words in checked.errors
@@ -122,13 +130,50 @@ def test_setup_that_cannot_work_is_named_and_still_gets_its_objects(
 
 
 def test_patch_finds_the_sidecar_mounts_its_token_and_keeps_a_longer_grace_period(manifest):
-    before = workload(automountServiceAccountToken=False)
+    before = workload(has_mount=False)
 
     patch = manifest([before], "--patch")
 
     assert [container["name"] for container in patch.pod["containers"]] == ["replicas"]
     assert patch.pod["terminationGracePeriodSeconds"] == 900
     assert manifest([merge(before, patch.only("Deployment"))], "--check") == (0, "", "")
+
+
+def test_server_with_the_token_gets_no_role_until_the_patch_has_taken_it(manifest):
+    refused = manifest([automatic(), ACCOUNT])
+    assert (refused.code, refused.text) == (2, "")
+    assert "apply --patch, which leaves it to the sidecar" in refused.errors
+
+    patch = manifest([automatic(), ACCOUNT], "--patch")
+
+    assert patch.pod["automountServiceAccountToken"] is False
+    assert patch.sidecar["volumeMounts"][0]["mountPath"] == ACCOUNT_FOLDER
+    patched = merge(automatic(), patch.only("Deployment"))
+    assert manifest([patched, ACCOUNT], "--check") == (0, "", "")
+
+
+@pytest.mark.parametrize("option", ["", "--patch"])
+def test_server_that_needs_its_token_is_refused(manifest, option):
+    binding = obj("RoleBinding", "own", subjects=[{"kind": "ServiceAccount", "name": "models"}])
+
+    output = manifest([automatic(), ACCOUNT, binding], option)
+
+    assert (output.code, output.text) == (2, "")
+    assert "the application gets the token" in output.errors
+
+
+def test_without_the_workload_the_patch_turns_the_token_off_and_default_is_refused(
+    tmp_path, capsys
+):
+    def call(options):
+        arguments = ["manifest", "-n", "ml", "--app-container=server", *options.split()]
+        return run_replicas(tmp_path, capsys, arguments, {"--config": CONFIG})
+
+    patch = call("--patch")
+
+    assert patch.pod["automountServiceAccountToken"] is False
+    assert [c["name"] for c in patch.pod["containers"] if "volumeMounts" in c] == ["replicas"]
+    assert call("--service-account default").code == 2
 
 
 def test_server_is_not_patched_as_the_member(manifest):
@@ -145,7 +190,9 @@ def test_deployment_without_an_autoscaler_is_named(manifest):
 def test_keda_takes_the_place_of_the_hpa_and_passes_the_check(manifest):
     options = "--metrics-api keda --allow-scale-down"
 
-    scaled = manifest([workload()], options).only("ScaledObject", "HorizontalPodAutoscaler")
+    scaled = manifest([workload(), ACCOUNT], options).only(
+        "ScaledObject", "HorizontalPodAutoscaler"
+    )
 
     assert scaled["kind"] == "ScaledObject"
     assert manifest([workload(), scaled], f"{options} --check") == (0, "", "")
@@ -195,7 +242,7 @@ def test_ready_check_that_may_wait_for_peers_gets_warnings(manifest, is_publishe
 def test_role_is_the_same_in_every_mode(manifest):
     roles = []
     for mode in ("observe", "active", "drain_all"):
-        printed = manifest([workload()], config=CONFIG | {"mode": mode}).text
+        printed = manifest([workload(), ACCOUNT], config=CONFIG | {"mode": mode}).text
         roles += [item for item in yaml.safe_load_all(printed) if item["kind"] == "Role"]
 
     assert roles == [roles[0]] * 3

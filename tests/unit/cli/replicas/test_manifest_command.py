@@ -109,7 +109,7 @@ def test_validation_error_exits_before_any_output(tmp_path: Path, capsys: Captur
         tmp_path, "workload.yaml", workload(pod={"terminationGracePeriodSeconds": 60})
     )
 
-    code = run_manifest(tmp_path, "--workload", short)
+    code = run_manifest(tmp_path, "--workload", short, "--service-account=chat")
 
     printed = capsys.readouterr()
     assert (code, printed.out) == (2, "")
@@ -288,13 +288,15 @@ SIDECAR = {"application": {"stateful": "http://127.0.0.1:8080/stateful"}}
 
 @pytest.mark.parametrize("is_native", [False, True])
 def test_the_application_of_a_sidecar_gets_the_hook_by_port_number(tmp_path, capsys, is_native):
-    member, application = container(name="replicas"), {"name": "chat"}
+    mount = {"name": "token", "mountPath": "/var/run/secrets/kubernetes.io/serviceaccount"}
+    member, application = container(name="replicas", volumeMounts=[mount]), {"name": "chat"}
     pod = {"containers": [member, application]}
     if is_native:
         pod = {
             "initContainers": [member | {"restartPolicy": "Always"}],
             "containers": [application],
         }
+    pod["automountServiceAccountToken"] = False
 
     def output(option):
         path = write_document(tmp_path, "workload.json", workload(pod=pod))

@@ -7,23 +7,21 @@ from typing import Final
 from springtide.replicas.apps.inject.modes import CHECKSUM
 from springtide.replicas.apps.inject.request import INJECTED, InjectRequest
 from springtide.replicas.apps.inject.servers import SERVERS, is_image_of
-from springtide.replicas.apps.manifests.chart import POD, Chart, may_share_namespace
+from springtide.replicas.apps.manifests.chart import POD, Chart
 from springtide.replicas.apps.manifests.finding import LintFinding, LintRule
-from springtide.replicas.apps.manifests.lint_chart import printed_account_warning
 from springtide.replicas.apps.manifests.options import DEFAULT_ACCOUNTS, Document
 from springtide.replicas.apps.manifests.patch import TOKEN_VOLUME
+from springtide.replicas.apps.manifests.tokens import (
+    has_grants,
+    has_unused_token,
+    signs_in,
+    subjects_of,
+)
 
-_BINDINGS: Final = ("RoleBinding", "ClusterRoleBinding")
 _AUTOMOUNT: Final = "automountServiceAccountToken"
 _BOOKKEEPING: Final = re.compile(
     r"(kubectl\.kubernetes\.io|(meta\.)?helm\.sh|argocd\.argoproj\.io)/"
 )
-_IDENTITY_MARKS: Final = (
-    "gke-gcsfuse/volumes",
-    "azure.workload.identity/use",
-    "vault.hashicorp.com/agent-inject",
-)
-"""A pod with one of these signs in somewhere as its account."""
 
 
 class AccountPlan:
@@ -37,11 +35,10 @@ class AccountPlan:
         }
         self._default: Document = accounts.get("default", {"metadata": {}})
         self._our_name = f"{chart.name}-replicas"
-        asked = request.options.service_account or _earlier_choice(chart)
+        asked = request.options.service_account or _earlier_choice(chart, request)
         is_on_default = not asked and chart.pod.account in DEFAULT_ACCOUNTS
         self._needs_default = is_on_default and self._relies_on_default()
-        needs_role = request.config is not None or bool(request.drain_url)
-        self.has_role = request.writes_cost and (needs_role or not self._needs_default)
+        self.has_role = request.writes_cost and (request.needs_role or not self._needs_default)
         self._leaves_default = is_on_default and self.has_role
         self.name = self._our_name if self._leaves_default else asked or chart.pod.account
         # Pods that already name an account could not run without it.
@@ -52,7 +49,8 @@ class AccountPlan:
         is_ours = may_hide_token and (self.is_created or _is_injected(written))
         self._hides_token = is_ours and not self._needs_default and not self._is_bound(self.name)
         self._is_printed = self.is_created and "ServiceAccount" not in request.options.without
-        self.turns_token_off = request.leader_scales and self._has_unused_token()
+        is_granted = self.has_role and request.options.grants_role
+        self.turns_token_off = is_granted and self._may_turn_token_off(is_asked=bool(asked))
 
     @property
     def is_private(self) -> bool:
@@ -62,7 +60,7 @@ class AccountPlan:
     def adjust(self, document: Document) -> Document:
         """Return an object of the output. Our account gets what the input gives the default one."""
         metadata = document["metadata"]
-        if self._leaves_default and (subjects := self._subjects(document, "default")):
+        if self._leaves_default and (subjects := subjects_of(self._chart, document, "default")):
             return document | {
                 "subjects": [*document["subjects"], subjects[0] | {"name": self.name}]
             }
@@ -82,24 +80,30 @@ class AccountPlan:
 
     def findings(self) -> Iterator[LintFinding]:
         if self._is_printed and self.name != self._our_name:
-            yield printed_account_warning(self._chart, self.name, "keep the printed one")
+            # It is printed because a tool that prunes would delete it otherwise.
+            reason = (
+                f"if {self.name} is managed elsewhere, the printed ServiceAccount erases its "
+                "annotations and pull secrets; then pass --without ServiceAccount, and otherwise "
+                "keep the printed one."
+            )
+            yield self._chart.warning(LintRule.ACCOUNT, (*POD, "serviceAccountName"), reason)
         has_nim = any(is_image_of(c.image, SERVERS["nim"]) for c in self._chart.pod.applications)
         if self._needs_default and self.has_role:
             reason = (
                 f"the pods move to the account {self.name}, with the default one's bindings and "
-                "annotations; give it any other role or pull secret of that one, or pass --service-account default."
+                "annotations; give it any other role or pull secret of that one."
             )
         elif self._needs_default and self._request.writes_cost:
             reason = (
                 "the pods may need the roles or pull secrets of the default account, so they keep it, "
-                "without a Role, and idle pods do not go first; pass --service-account with default "
-                f"or {self._our_name}, or accept that with --no-deletion-cost."
+                "without a Role, and idle pods do not go first; pass --service-account "
+                f"{self._our_name}, or accept that with --no-deletion-cost."
             )
         elif self._leaves_default and self._chart.pod.account:
             reason = (
                 f"the pods move from the account default to {self.name}, without the pull secrets "
-                "and roles that only the cluster shows; if they need those, or sidecars already run "
-                f"as default, pass --service-account default."
+                "and roles that only the cluster shows; if they need a pull secret, add it with "
+                "--patch-file."
             )
         elif self._leaves_default and has_nim and not self._shows_pull_secrets:
             reason = (
@@ -114,14 +118,7 @@ class AccountPlan:
         if self._leaves_default and not self._shows_pull_secrets:
             yield f"The pods now run as {self.name}, without the pull secrets of `default`."
         if self.turns_token_off:
-            yield f"Set {_AUTOMOUNT}: false, so that only the sidecar may scale."
-        if self._request.leader_scales:
-            # A token that is still shared is an error of its own.
-            return
-        writes = self._request.config is not None or self._chart.kind == "Deployment"
-        is_shared = not self.is_private and not self._chart.turns_token_off(self.name)
-        if self.has_role and writes and is_shared:
-            yield f"Every container with the token of {self.name} may now patch pods."
+            yield f"Set {_AUTOMOUNT}: false, so that only the sidecar has the token."
 
     @property
     def _shows_pull_secrets(self) -> bool:
@@ -134,57 +131,33 @@ class AccountPlan:
         annotations = self._default["metadata"].get("annotations") or {}
         return {key: value for key, value in annotations.items() if not _BOOKKEEPING.match(key)}
 
-    def _has_unused_token(self) -> bool:
-        """Return whether the application gets the token, and nothing suggests that it needs it."""
+    def _may_turn_token_off(self, *, is_asked: bool) -> bool:
         chart = self._chart
-        if chart.pod.automount_service_account_token is not None:
+        if self._hides_token or self.name == "default":
             return False
-        if self._hides_token or chart.turns_token_off(self.name):
+        # Only the cluster shows who else has an account that nobody chose for the sidecar.
+        if not (is_asked or self.is_created or chart.find_account(self.name)):
             return False
-        # Only the cluster shows what such an account is for.
-        if self.name == "default" or not (self._is_printed or chart.find_account(self.name)):
+        if self._leaves_default and has_grants(chart, "default"):
             return False
-        return not (self._has_grants(self.name) or self._needs_default or self._signs_in)
-
-    @property
-    def _signs_in(self) -> bool:
-        chart = self._chart
-        marks = {**chart.target.value.spec.template.metadata.annotations, **chart.labels}
-        return "true" in map(marks.get, _IDENTITY_MARKS)
-
-    def _has_grants(self, name: str) -> bool:
-        """An account may also be named as a user, or by its group."""
-        kinds = (*_BINDINGS, "SecurityContextConstraints")
-        grants = str([m.value for m in self._chart.objects.manifests if m.value["kind"] in kinds])
-        as_user = rf"system:serviceaccount(s\b|:[\w-]+:{re.escape(name)}(?![\w-]))"
-        return self._is_bound(name) or bool(re.search(as_user, grants))
+        return has_unused_token(chart, self.name)
 
     def _relies_on_default(self) -> bool:
         """A cloud's role trusts an account by its name, so a copy may not do."""
-        return bool(self._default_annotations or self._has_grants("default") or self._signs_in)
+        chart = self._chart
+        return bool(self._default_annotations or has_grants(chart, "default") or signs_in(chart))
 
     def _is_bound(self, name: str) -> bool:
-        return any(self._subjects(m.value, name) for m in self._chart.objects.manifests)
-
-    def _subjects(self, document: Document, name: str) -> list[Document]:
-        """Return the account's entries in a binding of the user's."""
-        is_binding = document["kind"] in _BINDINGS and document["apiVersion"].startswith("rbac.")
-        if not is_binding or _is_injected(document):
-            return []
-        home = document["metadata"].get("namespace") or ""
-        return [
-            subject
-            for subject in document.get("subjects") or ()
-            if subject
-            and (subject.get("kind", "ServiceAccount"), subject["name"]) == ("ServiceAccount", name)
-            and may_share_namespace(subject.get("namespace") or home, self._chart.namespace)
-        ]
+        return any(subjects_of(self._chart, m.value, name) for m in self._chart.objects.manifests)
 
 
-def _earlier_choice(chart: Chart) -> str:
+def _earlier_choice(chart: Chart, request: InjectRequest) -> str:
     """Return the account that an earlier run chose for its Role, if the workload is such an output."""
     sidecar = chart.pod.sidecar
     if sidecar is None or "--no-deletion-cost" in sidecar.args:
+        return ""
+    # A member that lost its Role could not drain, so only the user moves the full mode's pods.
+    if chart.pod.account == "default" and not request.needs_role:
         return ""
     has_token = any(mount.name == TOKEN_VOLUME["name"] for mount in sidecar.volume_mounts)
     # A member on etcd may have no token.

@@ -62,7 +62,7 @@ def _check_signals(chart: Chart) -> Iterator[LintFinding]:
         elif launch.has_shell:
             cause, remedy = "this shell may ignore", "end its script with `exec PROGRAM`"
         else:
-            cause, remedy = "this program ignores", "set the pod's shareProcessNamespace"
+            cause, remedy = "this program ignores", "start it with an init such as tini"
         reason = (
             f"{cause} SIGTERM, which keeps a drained pod for {pod.termination_grace_period_seconds} s; "
             f"{remedy}."

@@ -13,7 +13,7 @@ from springtide.replicas.apps.inject.checks import check_injection
 from springtide.replicas.apps.inject.choice import choose_workload
 from springtide.replicas.apps.inject.mends import mend
 from springtide.replicas.apps.inject.modes import OBSERVING, SidecarSetup, full_mode, light_mode
-from springtide.replicas.apps.inject.next_steps import NextStep, next_steps
+from springtide.replicas.apps.inject.next_steps import NextStep, next_steps, steps_before
 from springtide.replicas.apps.inject.outages import check_outage
 from springtide.replicas.apps.inject.patches import apply_patches
 from springtide.replicas.apps.inject.port_names import with_named_targets
@@ -22,7 +22,7 @@ from springtide.replicas.apps.inject.request import INJECTED, InjectRequest
 from springtide.replicas.apps.inject.resources import check_resources
 from springtide.replicas.apps.inject.server_checks import check_servers
 from springtide.replicas.apps.inject.signal_hook import add_signals
-from springtide.replicas.apps.manifests import LintFinding, build_patch, compose, lint
+from springtide.replicas.apps.manifests import LintFinding, compose, compose_patch, lint
 from springtide.replicas.apps.manifests.chart import POD, Chart, fit_options, matcher
 from springtide.replicas.apps.manifests.finding import (
     LintRule,
@@ -40,11 +40,8 @@ from springtide.wire.validation import without_nulls
 _SYNC_WAVE: Final = "argocd.argoproj.io/sync-wave"
 _BEFORE_WORKLOAD: Final = ("ServiceAccount", "Role", "RoleBinding", "ConfigMap")
 """Its pods need these. An autoscaler comes after it, because KEDA's webhook looks for its target."""
-_EXPECTED: Final = (
-    (LintRule.SERVICE, ("spec", "selector")),
-    (LintRule.REPLICAS, ("spec", "replicas")),
-)
-"""Every first installation has these warnings. With `scaler: leader`, they are a step and a note."""
+_SERVICE_WARNING: Final = (LintRule.SERVICE, ("spec", "selector"))
+"""Every first installation has this warning. With `scaler: leader`, it is a step."""
 
 
 class Injection(msgspec.Struct, frozen=True, kw_only=True):
@@ -55,7 +52,8 @@ class Injection(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...]
     findings: tuple[LintFinding, ...]
     warnings: tuple[str, ...]
-    steps: tuple[NextStep, ...] = ()
+    steps_before: tuple[NextStep, ...]
+    steps: tuple[NextStep, ...]
 
 
 class _Header(ApiStruct, frozen=True):
@@ -65,6 +63,18 @@ class _Header(ApiStruct, frozen=True):
 
 
 def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
+    """If others would get the sidecar's rights, a sidecar that can work without them gets none."""
+    injection = _inject(manifests, request)
+    leaks = [f for f in injection.findings if f.is_fault and f.rule is LintRule.ACCOUNT]
+    if not leaks or request.needs_role:
+        return injection
+    injection = _inject(manifests, replace(request, writes_cost=False))
+    reason = f"no Role is added, so idle pods do not go first, because {leaks[0].reason}"
+    warning = replace(leaks[0], reason=reason, is_fault=False)
+    return replace(injection, findings=(*injection.findings, warning))
+
+
+def _inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     headers = [_read_header(manifest) for manifest in manifests]
     chart = choose_workload(manifests, request)
     _check_template(chart)
@@ -93,7 +103,7 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
         if _is_from_earlier_run(header, chart, account.name)
     ]
     # An account of an earlier run stays, since it may have been given a role or pull secrets.
-    added = [old for old in earlier if old["kind"] == "ServiceAccount"]
+    added = _accounts(earlier)
     added += [_adopt(new, chart) for new in (*compose(setup.settings, options), *setup.objects)]
     workload, *added = apply_patches(
         [workload, *map(account.adjust, added)], request.patches, options.container
@@ -104,6 +114,9 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     if request.leader_scales:
         result = _with_objects(result, earlier, added)
         steps = tuple(next_steps(result, earlier))
+    else:
+        # An earlier run's autoscaler is checked against this run's, so only the account is replaced.
+        result = _with_objects(result, _accounts(earlier), _accounts(added))
     findings = [
         *proxied.findings,
         *check_servers(chart, request),
@@ -137,8 +150,13 @@ def inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
         ),
         findings=tuple(findings),
         warnings=setup.warnings,
+        steps_before=tuple(steps_before(result, setup)),
         steps=steps,
     )
+
+
+def _accounts(documents: Sequence[Document]) -> list[Document]:
+    return [document for document in documents if document["kind"] == "ServiceAccount"]
 
 
 def _with_objects(chart: Chart, earlier: Sequence[Document], added: Sequence[Document]) -> Chart:
@@ -153,11 +171,6 @@ def _notes(chart: Chart, setup: SidecarSetup, request: InjectRequest) -> Iterato
         yield from (f"It reads the load from {page}." for page in requests.urls)
     if setup.options.is_light and chart.kind == "StatefulSet":
         yield "A StatefulSet removes its highest pod, even if others are idle."
-    if request.leader_scales and (count := chart.target.value.spec.replicas):
-        yield (
-            f"Each apply resets the count to spec.replicas ({count}), also the first. To avoid "
-            'that, see "Keep the count" on the page "Injecting the sidecar".'
-        )
     if chart.pod.host_network:
         yield f"The sidecar takes the node's port {setup.options.metrics_number}."
 
@@ -181,7 +194,7 @@ def _lint(result: Chart, setup: SidecarSetup, options: ManifestOptions) -> Itera
     for finding in lint(
         result.objects, setup.settings, options, target=result.target, origin=setup.origin
     ):
-        if options.leader_scales and (finding.rule, finding.path) in _EXPECTED:
+        if options.leader_scales and (finding.rule, finding.path) == _SERVICE_WARNING:
             continue
         if not (options.autoscaler and finding.mended_by is ManifestOutput.OBJECTS):
             yield finding
@@ -234,6 +247,7 @@ def _patch(
         without=choices.without + without,
         mounts_token=True,
         has_private_token=account.is_private,
+        turns_token_off=account.turns_token_off,
         metrics_port=container.port_name(pod, choices.metrics_number),
         hook_queries=plan.queries,
         # The application keeps its own time to exit, even after a hook that has timed out.
@@ -241,15 +255,13 @@ def _patch(
         grace_s_min=max(choices.grace_s_min, plan.timeout_s_min) + hooks.own_grace_s(pod),
     )
     options = fit_options(choices, setup.settings, chart.with_workload(workload))
-    spec = build_patch(setup.settings, options)["spec"]
+    spec = compose_patch(setup.settings, options)["spec"]
     if account.name != pod.account:
         # The API server copies the name to this deprecated field, and back. Unless both are in the
         # manifest, a rollback leaves the pods with an account that it has deleted.
         spec["template"]["spec"]["serviceAccount"] = account.name
     elif not account.name:
         del spec["template"]["spec"]["serviceAccountName"]
-    if account.turns_token_off:
-        spec["template"]["spec"]["automountServiceAccountToken"] = False
     workload = add_signals(merge(workload, {"spec": spec}), plan.signalled)
     return hooks.keep_times(workload, pod), options
 

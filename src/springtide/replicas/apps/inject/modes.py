@@ -34,7 +34,7 @@ from springtide.replicas.wire.config.member import (
     check_member,
 )
 from springtide.replicas.wire.workloads import Manifest
-from springtide.wire.k8s.controllers.fields import merge
+from springtide.wire.k8s.controllers.fields import Field, merge
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath, without_nulls
 
@@ -50,6 +50,7 @@ _READ_AT_START: Final = ("store", "prometheus", "application", "process")
 _CONFIG_VOLUME: Final = "springtide-config"
 _CONFIG_FOLDER: Final = "/etc/springtide/replicas"
 _CONFIG_FILE: Final = "configuration.json"
+_PATCHED_MOUNTS: Final = "spec.template.spec.containers.*.volumeMounts.*.mountPath"
 
 
 class SidecarSetup(msgspec.Struct, frozen=True, kw_only=True):
@@ -135,7 +136,7 @@ def full_mode(chart: Chart, request: InjectRequest, written: Manifest) -> Sideca
         raise origin.error(("process", "metricsBindAddress"), reason)
     name = f"{chart.name}-replicas-config"
     text = msgspec.json.format(msgspec.json.encode(value), indent=2).decode()
-    mounts, warnings = _file_mounts(chart, value, origin)
+    mounts, warnings = _file_mounts(chart, value, request, origin)
     config_map = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -207,19 +208,26 @@ def _checksum(config: Document) -> str:
 
 
 def _file_mounts(
-    chart: Chart, config: Document, origin: Origin
+    chart: Chart, config: Document, request: InjectRequest, origin: Origin
 ) -> tuple[list[Document], list[str]]:
     """Return the application's mounts that hold the configured files, and warnings for the rest."""
     pod = chart.pod
     own = pod.sidecar.volume_mounts if pod.sidecar else ()
     others = [mount for entry in pod.containers for mount in entry.volume_mounts]
     candidates = [*own, *sorted(others, key=lambda mount: -len(mount.mount_path))]
+    patched = [
+        str(path.value)
+        for patch in request.patches
+        for path in Field(patch.value).select(_PATCHED_MOUNTS)
+    ]
     mounts: dict[str, Document] = {}
     warnings = []
     for field, file in _files(config, ()):
+        if any(is_within(file, folder) for folder in patched):
+            continue
         mount = next((m for m in candidates if is_within(file, m.mount_path)), None)
         if mount is None and not is_within(file, ACCOUNT_FOLDER):
-            reason = f"no container mounts {file}; mount it in the application's, and the sidecar gets it too."
+            reason = f"no container mounts {file}; mount it in the sidecar with --patch-file."
             warnings.append(str(origin.error(field, reason)))
         elif mount is not None and mount not in own:
             fields = {"name": mount.name, "mountPath": mount.mount_path, "readOnly": True}

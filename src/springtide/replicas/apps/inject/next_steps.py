@@ -1,25 +1,42 @@
-"""What the user must do after applying a workload whose leader sets the count."""
+"""What the user must do before and after applying a workload in the full mode."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from springtide.base.labels import is_subdomain
+from springtide.replicas.apps.inject.modes import SidecarSetup
 from springtide.replicas.apps.manifests.chart import Chart
+from springtide.replicas.apps.manifests.lint_count import (
+    command_word,
+    computes_count,
+    keep_count_command,
+)
 from springtide.replicas.apps.manifests.options import Document
-from springtide.replicas.model.member import TARGET_LABEL
+from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
 from springtide.replicas.wire.services import patch_command, unchanged_services
 
 _HPA_PATH: Final = ("HorizontalPodAutoscaler", "ScaledObject", "PodMonitor", "PrometheusRule")
 
 
 class NextStep(NamedTuple):
+    """`lines` are commands, or lines of a manifest."""
+
     text: str
-    commands: tuple[str, ...] = ()
+    lines: tuple[str, ...] = ()
+    alternative: "NextStep | None" = None
+
+
+def steps_before(chart: Chart, setup: SidecarSetup) -> Iterator[NextStep]:
+    """Only the cluster shows whether an earlier manifest had the count."""
+    if computes_count(setup.settings, setup.options):
+        yield NextStep(
+            "If the manifest that you last applied had spec.replicas, first run:",
+            (keep_count_command(chart),),
+        )
 
 
 def next_steps(chart: Chart, earlier: Sequence[Document]) -> Iterator[NextStep]:
     """`earlier` are the objects that an earlier run added to the input."""
-    namespace = _word(chart.namespace, "NAMESPACE") if chart.namespace else ""
+    namespace = command_word(chart.namespace, "NAMESPACE") if chart.namespace else ""
     scope = f" -n {namespace}" if namespace else ""
     if dropped := [old for old in earlier if old["kind"] in _HPA_PATH]:
         names = " ".join(_reference(old["kind"], old["metadata"].get("name")) for old in dropped)
@@ -41,23 +58,28 @@ def next_steps(chart: Chart, earlier: Sequence[Document]) -> Iterator[NextStep]:
 
 def _service_steps(chart: Chart, namespace: str) -> Iterator[NextStep]:
     services = [service.value for service in chart.services]
-    if names := unchanged_services(services, chart.labels):
-        yield NextStep(
-            "Only then, make the Service send no new work to a pod that drains:",
-            tuple(patch_command(_word(name, "NAME"), namespace) for name in names),
-        )
+    names = [command_word(name, "NAME") for name in unchanged_services(services, chart.labels)]
+    if names:
+        aim = "Only then, make the Service send no new work to a pod that drains."
     elif not any(TARGET_LABEL in service.spec.selector for service in services):
-        yield NextStep(
+        names = ["NAME"]
+        aim = (
             "Only then, if a Service outside the input sends work to the pods, make it send none "
-            "to a pod that drains:",
-            (patch_command("NAME", namespace),),
+            "to a pod that drains."
         )
+    else:
+        return
+    # A selector has one manager, so a server-side apply fails once a patch has changed it.
+    yield NextStep(
+        f"{aim} With Helm or a server-side apply, add these labels to its spec.selector in your "
+        "chart or manifest, and release again:",
+        (f'{TARGET_LABEL}: "1"', f'{READY_LABEL}: "1"'),
+        alternative=NextStep(
+            "With a client-side `kubectl apply`, you can run this instead:",
+            tuple(patch_command(name, namespace) for name in names),
+        ),
+    )
 
 
 def _reference(kind: str, name: str | None) -> str:
-    return f"{kind.lower()}/{_word(name or '', 'NAME')}"
-
-
-def _word(name: str, placeholder: str) -> str:
-    """A template may have anything for a name, which neither the shell nor kubectl may interpret."""
-    return name if is_subdomain(name) else placeholder
+    return f"{kind.lower()}/{command_word(name or '', 'NAME')}"

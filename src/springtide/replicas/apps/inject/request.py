@@ -43,6 +43,11 @@ class InjectRequest(msgspec.Struct, frozen=True, kw_only=True):
         return self.target_load is not None or self.config.value.get("scaler") == "leader"
 
     @property
+    def needs_role(self) -> bool:
+        """Whether the sidecar cannot work without it. Otherwise only the deletion cost needs it."""
+        return self.config is not None or bool(self.drain_url)
+
+    @property
     def names_page(self) -> bool:
         return bool(self.metrics_urls) or self.configures("application", "requests", "url")
 

@@ -3,7 +3,7 @@
 The entry points are `compose`, `patch` and `lint`. This package does no I/O.
 """
 
-from springtide.replicas.apps.manifests.compose import compose
+from springtide.replicas.apps.manifests.compose import compose, compose_patch
 from springtide.replicas.apps.manifests.finding import LintFinding, ManifestOutput
 from springtide.replicas.apps.manifests.lint import find_workload, lint
 from springtide.replicas.apps.manifests.options import (
@@ -25,6 +25,7 @@ __all__ = [
     "ToleranceFallback",
     "build_patch",
     "compose",
+    "compose_patch",
     "find_workload",
     "lint",
     "resolve_options",

@@ -129,6 +129,13 @@ class Chart:
         found = self.find_account(account)
         return found is not None and not found.automount_service_account_token
 
+    def mounts_token(self, container: str) -> bool:
+        """Return whether the container has a mount of its own for the token."""
+        member = container_of(self.target.value, container)
+        return member is not None and any(
+            mount.mount_path.startswith(ACCOUNT_FOLDER) for mount in member.volume_mounts
+        )
+
     def warning(self, rule: LintRule, path: FieldPath, reason: str) -> LintFinding:
         """Return a warning about a field of the workload."""
         return lint_warning(self.target.origin, rule, path, reason)
@@ -147,17 +154,16 @@ def fit_options(
     if chart.has_budget:
         # The API server evicts no pod that has two.
         without += ("PodDisruptionBudget",)
-    member = container_of(chart.target.value, options.container)
-    has_mount = member is not None and any(
-        mount.mount_path.startswith(ACCOUNT_FOLDER) for mount in member.volume_mounts
-    )
+    has_mount = chart.mounts_token(options.container)
     lacks_token = not has_mount and (options.mounts_token or chart.turns_token_off(account))
+    # With any store, a sidecar's hook asks whether its pod is deleted.
+    uses_token = options.uses_token or (options.is_sidecar and not options.is_light)
     scaled = [keda.value for keda in chart.objects.scaled_objects if chart.is_scaled_by(keda.value)]
     return replace(
         options,
         without=without,
         scaled_object=scaled[0].metadata.name if scaled else "",
-        mounts_token=options.uses_token and lacks_token,
+        mounts_token=uses_token and lacks_token,
     )
 
 

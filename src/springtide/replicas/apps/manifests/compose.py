@@ -8,6 +8,7 @@ from springtide.replicas.apps.manifests.alerts import build_prometheus_rule
 from springtide.replicas.apps.manifests.hpa import build_hpa
 from springtide.replicas.apps.manifests.keda import build_scaled_object
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions, object_name
+from springtide.replicas.apps.manifests.patch import build_patch
 from springtide.replicas.apps.manifests.pod_monitor import build_pod_monitor
 from springtide.replicas.apps.manifests.rbac import (
     build_role,
@@ -44,6 +45,14 @@ def compose(
         for document in _documents(settings, choices)
         if document["kind"] not in without and document["kind"] not in choices.without
     )
+
+
+def compose_patch(settings: ReplicaSettings, options: ManifestOptions) -> Document:
+    """Return the workload's patch. It turns the token off together with mounting the sidecar's."""
+    patch = build_patch(settings, options)
+    if options.turns_token_off:
+        patch["spec"]["template"]["spec"]["automountServiceAccountToken"] = False
+    return patch
 
 
 def _documents(settings: ReplicaSettings, options: ManifestOptions) -> Iterator[Document]:

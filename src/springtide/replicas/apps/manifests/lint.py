@@ -10,6 +10,7 @@ from springtide.replicas.apps.manifests.finding import (
     lint_warning,
 )
 from springtide.replicas.apps.manifests.lint_chart import lint_chart
+from springtide.replicas.apps.manifests.lint_count import check_count
 from springtide.replicas.apps.manifests.lint_hpa import check_hpa
 from springtide.replicas.apps.manifests.lint_keda import check_prometheus, check_scaled_object
 from springtide.replicas.apps.manifests.lint_leader import lint_leader
@@ -20,6 +21,7 @@ from springtide.replicas.apps.manifests.options import (
     ManifestOptions,
     ToleranceFallback,
 )
+from springtide.replicas.apps.manifests.tokens import check_default_account, check_token
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.workload_schema import (
@@ -81,13 +83,18 @@ def _findings(
     if not options.is_light:
         yield from _lint_configuration(settings, options, origin)
     if target is not None:
+        chart = Chart(objects, target, options.namespace)
+        yield from check_count(chart, settings, options)
         yield from lint_workload(target, settings, options)
-        yield from lint_chart(Chart(objects, target, options.namespace), options, origin)
-    elif options.is_sidecar and not options.app_containers:
-        reason = "the patch cannot add a preStop hook to the application; pass --workload or --app-container."
-        yield lint_warning(origin, LintRule.PRESTOP, ("application",), reason)
+        yield from lint_chart(chart, options, origin)
+        yield from check_token(chart, options)
+    elif options.is_sidecar:
+        yield from check_default_account(options, origin)
+        if not options.app_containers:
+            reason = "the patch cannot add a preStop hook to the application; pass --workload or --app-container."
+            yield lint_warning(origin, LintRule.PRESTOP, ("application",), reason)
     if settings.leader_scales:
-        yield from lint_leader(objects, settings, options, target, origin)
+        yield from lint_leader(objects, settings, options, target)
     elif not options.is_light:
         yield from _lint_autoscalers(objects, settings, options)
 

@@ -29,7 +29,7 @@ from springtide.wire.origin import Origin
 def lint_chart(chart: Chart, options: ManifestOptions, config: Origin) -> Iterator[LintFinding]:
     if options.met_by:
         yield from _check_store_selector(chart, options, config)
-    if options.mounts_token:
+    if options.mounts_token and not options.turns_token_off:
         reason = (
             "this or the service account turns the API token off, which the member needs; "
             "apply --patch, which mounts one in the member's container."
@@ -46,16 +46,12 @@ def check_unseen_account(chart: Chart) -> Iterator[LintFinding]:
     account = chart.pod.account
     if account in DEFAULT_ACCOUNTS or chart.find_account(account):
         return
-    yield printed_account_warning(chart, account, f"--service-account {account}")
-
-
-def printed_account_warning(chart: Chart, account: str, confirmation: str) -> LintFinding:
-    """An account that the input lacks is printed, because a tool that prunes would delete it."""
+    # Printing it may erase its IAM role, and after omitting it a tool that prunes may delete it.
     reason = (
-        f"if {account} is managed elsewhere, the printed ServiceAccount erases its annotations and "
-        f"pull secrets; then pass --without ServiceAccount, and otherwise {confirmation}."
+        f"the input lacks the ServiceAccount {account}. If it is managed elsewhere, pass --without "
+        f"ServiceAccount; to print a bare one, pass --service-account {account}."
     )
-    return chart.warning(LintRule.ACCOUNT, (*POD, "serviceAccountName"), reason)
+    yield lint_error(chart.target.origin, LintRule.ACCOUNT, (*POD, "serviceAccountName"), reason)
 
 
 def _check_store_selector(

@@ -59,16 +59,6 @@ def _check_replicas(
         scaler = "leader" if settings.leader_scales else "HPA"
         reason = f"0 replicas disables the {scaler}; scale to 1 or more once."
         yield lint_warning(target.origin, LintRule.ZERO, path, reason)
-    elif not target.value.metadata.uid:
-        yield lint_warning(
-            target.origin,
-            LintRule.REPLICAS,
-            path,
-            "reapplying this manifest resets the replicas even if they hold state; remove the "
-            "field. That alone scales a running workload to 1, so run `kubectl apply "
-            "set-last-applied -f FILE` before you apply the edited file. For Helm, Argo CD and "
-            'server-side apply, see "Keep the count" on the page "Injecting the sidecar".',
-        )
 
 
 def _check_owner(target: SourcedObject[WorkloadManifest]) -> Iterator[LintFinding]:

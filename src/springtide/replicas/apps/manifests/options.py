@@ -68,6 +68,7 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     - `without`: the kinds that are not printed.
     - `hook_queries`: further parameters of an application container's hook.
     - `has_private_token`: only the member's container has the account's token.
+    - `turns_token_off`: the patch takes the token from the other containers.
     - `leader_scales`: the leading sidecar sets the count, without Prometheus or an autoscaler.
     """
 
@@ -111,7 +112,13 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     without: tuple[str, ...] = ()
     hook_queries: Mapping[str, str] = {}
     has_private_token: bool = False
+    turns_token_off: bool = False
     leader_scales: bool = False
+
+    @property
+    def grants_role(self) -> bool:
+        """Whether the printed objects give the account a right."""
+        return "RoleBinding" not in self.without
 
     @property
     def autoscaler(self) -> str:

@@ -5,6 +5,7 @@ import pytest
 from springtide.wire.k8s.controllers.fields import merge, nest
 from tests.support.builders.charts import CONFIG, obj, server, workload
 
+AUTOMOUNT = "automountServiceAccountToken"
 NAMELESS = workload(serviceAccountName=None)
 DEFAULT = {"kind": "ServiceAccount", "name": "default"}
 BINDING = obj("RoleBinding", "reader", subjects=[DEFAULT])
@@ -19,14 +20,13 @@ def annotated_default(key):
     [
         ({}, "", "chat-replicas", True, ""),
         ({}, "--service-account chat-replicas", "chat-replicas", True, ""),
-        ({"serviceAccountName": "default"}, "", "chat-replicas", True, "--service-account default"),
+        ({"serviceAccountName": "default"}, "", "chat-replicas", True, "--patch-file"),
         ({"serviceAccountName": "default"}, "--service-account chat-replicas", "chat-replicas", True, ""),
-        ({"serviceAccountName": "chat"}, "", "chat", False, ""),
+        ({"serviceAccountName": "chat", AUTOMOUNT: False}, "", "chat", False, ""),
         ({"serviceAccountName": "chat"}, "--service-account chat", "chat", False, ""),
         ({"serviceAccountName": "chat"}, "--service-account models", "models", True, "--without ServiceAccount"),
-        ({"serviceAccountName": "chat-replicas"}, "", "chat-replicas", False, ""),
-        ({"serviceAccount": "old"}, "", "old", False, ""),
-        ({}, "--service-account default", "default", False, ""),
+        ({"serviceAccountName": "chat-replicas", AUTOMOUNT: False}, "", "chat-replicas", False, ""),
+        ({"serviceAccount": "old", AUTOMOUNT: False}, "", "old", False, ""),
         ({}, "--service-account models", "models", True, "--without ServiceAccount"),
         ({}, "--service-account models --without ServiceAccount", "models", False, ""),
     ],
@@ -42,10 +42,10 @@ def test_account_is_printed_unless_it_must_exist(
     assert (warning in output.warnings, bool(output.warnings)) == (True, bool(warning))
 
 
-def test_named_account_leaves_the_application_its_token(inject):
+def test_named_account_leaves_other_pods_their_token(inject):
     output = inject([NAMELESS], "--server vllm --service-account models")
 
-    assert "automountServiceAccountToken" not in output.text
+    assert (output.pod[AUTOMOUNT], output.only("ServiceAccount").get(AUTOMOUNT)) == (False, None)
 
 
 def test_named_account_of_the_input_is_kept_as_it_is(inject):
@@ -57,9 +57,8 @@ def test_named_account_of_the_input_is_kept_as_it_is(inject):
 
 
 @pytest.mark.parametrize("config", [None, CONFIG], ids=["light", "full"])
-@pytest.mark.parametrize("account", ["default", "models"])
-def test_earlier_output_keeps_its_account_and_objects(inject, config, account):
-    earlier = inject([NAMELESS], f"--server vllm --service-account {account}", config)
+def test_earlier_output_keeps_its_account_and_objects(inject, config):
+    earlier = inject([NAMELESS], "--server vllm --service-account models", config)
 
     output = inject(earlier.text, config=config)
 
@@ -81,7 +80,6 @@ def test_our_account_gives_its_token_to_the_sidecar_alone_also_after_an_upgrade(
     earlier = output.documents
 
     assert earlier[0].pop("automountServiceAccountToken") is False
-    assert "may now patch pods" not in output.errors
     assert inject(earlier).text == output.text
 
 
@@ -127,7 +125,9 @@ def test_default_account_is_kept_only_on_a_sign_that_it_is_needed(inject, object
 
 
 def test_full_mode_carries_the_bindings_of_the_default_account_over(inject):
-    output = inject([BINDING, NAMELESS], config=CONFIG)
+    output = inject(
+        [BINDING, workload(serviceAccountName=None, **{AUTOMOUNT: False})], config=CONFIG
+    )
 
     assert output.documents[0]["subjects"] == [DEFAULT, DEFAULT | {"name": "chat-replicas"}]
     assert "automountServiceAccountToken" not in output.only("ServiceAccount")
@@ -151,8 +151,9 @@ def test_without_deletion_cost_there_is_no_role_account_or_token(inject):
 @pytest.mark.parametrize(("account", "verbs"), [(None, ["get", "patch"]), ("chat", ["get"])])
 def test_stateful_set_may_write_only_with_our_account(inject, account, verbs):
     stateful_set = workload(kind="StatefulSet", serviceAccountName=account)
+    own = obj("ServiceAccount", "chat")
 
-    output = inject([merge(stateful_set, nest("spec.replicas", 2))])
+    output = inject([own, merge(stateful_set, nest("spec.replicas", 2))])
 
     assert (output.only("Role")["rules"][0]["verbs"], output.warnings) == (verbs, "")
     assert "progressDeadlineSeconds" not in output.text

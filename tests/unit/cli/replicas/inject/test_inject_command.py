@@ -48,7 +48,6 @@ def test_light_mode_adds_only_permissions_and_keeps_the_autoscaler(inject):
     assert output.errors.splitlines() == [
         "Added the sidecar to deployment/chat, in the light mode.",
         "It reads the load from http://127.0.0.1:8000/metrics.",
-        "Every container with the token of models may now patch pods.",
     ]
 
 
@@ -61,6 +60,7 @@ def test_workload_only_gains_fields_and_a_second_run_changes_nothing(inject, con
         {"name": "proxy", "lifecycle": None},
         volumes=[{"name": "cache", "emptyDir": None}],
         serviceAccountName=account,
+        automountServiceAccountToken=False,
     )
 
     first = inject([before, service()], config=config)

@@ -91,7 +91,7 @@ def test_script_that_is_not_plain_is_kept_and_named(inject, script):
     ],
 )
 def test_shell_that_ends_is_not_named(inject, objects):
-    assert inject(objects).warnings == ""
+    assert inject(objects, "--server vllm --no-deletion-cost").warnings == ""
 
 
 @pytest.mark.parametrize(

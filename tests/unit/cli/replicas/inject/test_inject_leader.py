@@ -23,10 +23,7 @@ LEADER = f"--server vllm {SCALING}"
 FILE = {"kind": "ReplicasConfiguration"}
 WITHOUT_SOURCE = {name: value for name, value in CONFIG.items() if name != "prometheus"}
 LEADER_FILE = WITHOUT_SOURCE | {"scaler": "leader"}
-AUTOMOUNT = "automountServiceAccountToken"
-ACCOUNT = obj("ServiceAccount", "models")
-PRIVATE = ACCOUNT | {AUTOMOUNT: False}
-BINDING = obj("RoleBinding", "own", subjects=[{"kind": "ServiceAccount", "name": "models"}])
+PRIVATE = obj("ServiceAccount", "models", automountServiceAccountToken=False)
 SERVING = {"hpa_scaling_target": "1", "hpa_scaling_ready": "1"}
 
 
@@ -112,7 +109,6 @@ def test_invalid_request_is_refused_with_its_option_or_field(inject, options, co
 def test_autoscaler_is_refused_only_if_it_scales_the_workload(inject, kind):
     refused = inject([*chart(), autoscaler(kind)], LEADER)
     assert_refused(refused, "delete it from the cluster")
-    assert_refused(refused, "sets spec.replicas, set that to the running count")
     other = autoscaler(kind, scaleTargetRef={"kind": "Deployment", "name": "web"})
     assert inject([*chart(), other], LEADER).only(kind) == other
 
@@ -147,12 +143,13 @@ def test_configuration_whose_load_is_never_known_is_accepted_with_a_warning(inje
 
 
 def test_steps_change_the_service_after_the_rollout(inject):
-    output = inject(chart(replicas=3), f"{LEADER} -n ml")
+    output = inject(chart(), f"{LEADER} -n ml")
 
     rollout, patch = commands(output)
     assert rollout == "kubectl rollout status deployment/chat -n ml"
     assert patch.startswith("kubectl patch service chat -n ml -p ")
     assert json.loads(shlex.split(patch)[-1]) == {"spec": {"selector": SERVING}}
+    assert '\n   hpa_scaling_target: "1"\n   hpa_scaling_ready: "1"\n' in output.errors
     assert all(len(line) <= 80 for line in output.errors.splitlines() if "kubectl" not in line)
 
 
@@ -173,64 +170,6 @@ def test_manual_update_is_not_awaited_with_rollout_status(inject, strategy):
     output = inject(chart("StatefulSet", updateStrategy=strategy), LEADER)
     assert "1. Replace every old pod" in output.errors
     assert "rollout status" not in output.errors
-
-
-@pytest.mark.parametrize(("count", "rule"), [(6, ""), (7, "(max)"), (0, "(zero)")])
-def test_count_of_the_input_stays(inject, count, rule):
-    output = inject(chart(replicas=count), LEADER)
-    assert output.only("Deployment")["spec"]["replicas"] == count
-    assert output.warnings.rpartition(" ")[2] == rule
-    assert ("Each apply resets the count" in output.errors) == bool(count)
-
-
-def with_token_volume(**token):
-    volume = {"name": "api", "projected": {"sources": [{"serviceAccountToken": token}]}}
-    return workload(server(volumeMounts=[{"name": "api", "mountPath": "/api"}]), volumes=[volume])
-
-
-@pytest.mark.parametrize(
-    ("documents", "automount"),
-    [
-        ([ACCOUNT, workload()], False),
-        ([workload(serviceAccountName="")], None),
-        ([workload(**{AUTOMOUNT: False})], False),
-        ([PRIVATE, BINDING, workload(), workload(name="web")], None),
-        ([PRIVATE, with_token_volume(audience="vault")], None),
-    ],
-)
-def test_only_the_sidecar_gets_the_token(inject, documents, automount):
-    output = inject(documents, f"chat {LEADER}")
-
-    target = next(document for document in output.documents if document["kind"] == "Deployment")
-    pod = target["spec"]["template"]["spec"]
-    assert pod.get(AUTOMOUNT) is automount
-    assert "springtide-token" in [mount["name"] for mount in pod["containers"][-1]["volumeMounts"]]
-    assert (f"Set {AUTOMOUNT}" in output.errors) == (ACCOUNT in documents)
-    assert not output.warnings
-    assert inject(output.text, f"chat {LEADER}").text == output.text
-
-
-@pytest.mark.parametrize(
-    ("documents", "options", "holder"),
-    [
-        ([workload()], "", "the application"),
-        ([ACCOUNT, BINDING, workload()], "", "the application"),
-        ([PRIVATE, workload(**{AUTOMOUNT: True})], "", "the application"),
-        ([PRIVATE, with_token_volume()], "", "the application"),
-        ([ACCOUNT, workload(), workload(name="backup", kind="Job")], "", "the Job backup"),
-        ([workload()], "--service-account default", "names no account"),
-    ],
-)
-def test_shared_token_is_refused_unless_forced(inject, documents, options, holder):
-    assert_refused(inject(documents, f"{LEADER} {options}"), f"{holder} gets the token")
-    assert "could scale chat" in inject(documents, f"{LEADER} {options} --force").warnings
-
-
-def test_remedies_for_a_shared_token_end_the_error(inject):
-    patch = {"spec": {"template": {"spec": {AUTOMOUNT: False}}}}
-    assert not inject([workload()], LEADER, patch=patch).warnings
-    shared = [ACCOUNT, workload(), workload(name="web")]
-    assert not inject(shared, f"chat {LEADER} --service-account chat-replicas").warnings
 
 
 @pytest.mark.parametrize(
@@ -277,5 +216,4 @@ def test_manifest_prints_nothing_for_an_hpa_and_refuses_its_options(inject, mani
     output = manifest(injected, None)
 
     assert output.kinds == ["ServiceAccount", "Role", "RoleBinding", "PodDisruptionBudget"]
-    assert "check that only the sidecar has it" in output.warnings
     assert_refused(manifest(injected, None, "--scale-down-window=60s"), "set scaleDown.window")

@@ -30,7 +30,7 @@ def scaled_object(minimum):
     [
         ([stateful_set()], [deployment()]),
         ([stateful_set(replicas=1)], [stateful_set(replicas=2)]),
-        ([stateful_set(replicas=3), hpa(1)], [stateful_set(), hpa(2)]),
+        ([stateful_set(), hpa(1)], [stateful_set(), hpa(2)]),
         ([stateful_set(), scaled_object(0)], [stateful_set(), scaled_object(2)]),
         ([deployment(replicas=3, strategy={"type": "Recreate"})], [deployment(replicas=3)]),
         ([deployment(strategy=NO_SURGE)], [deployment(replicas=2, strategy=NO_SURGE)]),

@@ -53,10 +53,10 @@ WORKLOADS: dict[str, tuple[Json, list[str]]] = {
         [f"ordinals {FIRST}.env"],
     ),
     "explicit replicas": (workload(replicas=4), ["replicas spec.replicas"]),
-    "no replicas": (workload(replicas=0), ["zero spec.replicas"]),
+    "no replicas": (workload(replicas=0), ["replicas spec.replicas", "zero spec.replicas"]),
     "more replicas than the limit": (
         workload(replicas=41),
-        ["max spec.replicas", "replicas spec.replicas"],
+        ["replicas spec.replicas", "max spec.replicas"],
     ),
     "ordered pod management": (
         workload(podManagementPolicy="OrderedReady", minReadySeconds=30),
