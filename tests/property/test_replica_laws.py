@@ -1,4 +1,4 @@
-"""Whatever happens to a workload, it keeps the laws on endpoints, sessions and surplus pods."""
+"""Whatever happens to a workload, it keeps the laws on endpoints, sessions, surplus and endings."""
 
 import math
 
@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.harness.serving.pod import RESTART_S
 from tests.support.harness.serving.timers import GUIDE, LEADER, LEADER_SHORT, SHORT
-from tests.support.harness.serving.workload import SESSIONS_PER_POD, served
+from tests.support.harness.serving.workload import RESET_S, SESSIONS_PER_POD, served
 from tests.support.sampling import sampled
 
 pytestmark = pytest.mark.virtual_time
@@ -25,6 +25,8 @@ def operate(workload, step):
             workload.roll_back()
         case "scale by hand":
             workload.scale(workload.rng.randint(1, 6))
+        case "count is reset again and again":
+            workload.resets_until_s = workload.now_s + 3 * RESET_S
         case "change minReplicas":
             workload.set_minimum(workload.rng.randint(1, 4))
         case "GPUs come or go":
@@ -44,6 +46,12 @@ async def disturb(workload, step):
             pod.delete()
         case "server crashes":
             pod.crash_server(for_s=workload.rng.choice([10, 90]))
+        case "server hangs":
+            pod.hang_server()
+        case "engine dies":
+            pod.hang_server(gauge=1)
+        case "gauge is not a number":
+            pod.gauge = math.nan
         case "liveness probe fails":
             await pod.fail_liveness_probe(for_s=RESTART_S + workload.load_s)
         case "sidecar crashes":
@@ -80,6 +88,7 @@ OPERATIONS = (
     "release that crashes",
     "rollback",
     "scale by hand",
+    "count is reset again and again",
     "change minReplicas",
     "GPUs come or go",
 )
@@ -88,6 +97,9 @@ DISTURBANCES = (
     "samples come or go",
     "pod is evicted",
     "server crashes",
+    "server hangs",
+    "engine dies",
+    "gauge is not a number",
     "liveness probe fails",
     "sidecar crashes",
     "leader crashes",
@@ -96,6 +108,7 @@ DISTURBANCES = (
 
 async def take_step(workload, step):
     workload.surplus_law.restart()
+    workload.ending_law.restart()
     if step in OPERATIONS:
         operate(workload, step)
     elif step in NETWORK_FAULTS:
@@ -126,13 +139,14 @@ async def play(workload, steps):
         await workload.run(rng.choice(pauses_s))
         await take_step(workload, step)
 
-    # The load falls. A broken release stays, and so does a shortage of GPUs.
+    # The load falls. Sick pods stay, and so do a broken release and a shortage of GPUs.
     workload.set_minimum(1)
-    workload.has_samples, workload.demand = True, SESSIONS_PER_POD
-    await workload.until(
-        lambda: workload.replicas == 1 or workload.surplus_law.is_excused, timeout_s=6000
-    )
+    workload.has_samples, workload.demand, workload.resets_until_s = True, SESSIONS_PER_POD, 0
+    await workload.until(lambda: workload.ending_law.has_ended, timeout_s=6000)
 
+    for pod in workload.pods:
+        if pod.gauge is not None:
+            await pod.fail_liveness_probe(for_s=RESTART_S)
     await take_step(workload, "rollback")
     workload.gpus, workload.demand = math.inf, 2 * SESSIONS_PER_POD
     await workload.until(

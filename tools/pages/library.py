@@ -16,7 +16,7 @@ SECTIONS = {
     "Events": ("events",),
     "Callbacks": ("callbacks",),
     "Metrics and discoveries": (
-        "observers", "metric_poller", "provider_registry", "discovery", "write_queue",
+        "observers", "metric_poller", "prometheus_loads", "provider_registry", "discovery", "write_queue",
     ),
     "Errors": ("errors",),
 }  # fmt: skip

@@ -26,12 +26,13 @@ from springtide.replicas.member.forwarding import (
     Unavailable,
     hops_of,
 )
-from springtide.replicas.member.metric_poller import Metrics, NoMetrics, PolicyPull
+from springtide.replicas.member.metric_poller import PolicyPull
 from springtide.replicas.member.migration import Draining, InFlight, OutdatedVersionError, Versions
 from springtide.replicas.member.observers import Observed, Observers
 from springtide.replicas.member.overrides import ManualOverrides, NotLeaderError
 from springtide.replicas.member.ownership import owner_of
 from springtide.replicas.member.peer_check import PeerCheck
+from springtide.replicas.member.prometheus_loads import Metrics, NoMetrics
 from springtide.replicas.member.provider_registry import ReplicaProvider
 from springtide.replicas.member.shutdown import drain, run_until_stopped
 from springtide.replicas.member.snapshot import MemberCounters, PolicySnapshot, Snapshot

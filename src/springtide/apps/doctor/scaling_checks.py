@@ -1,6 +1,6 @@
-"""Checks of what keeps a workload in the full mode from scaling: its Services and its leader's block."""
+"""Checks of what keeps a workload in the full mode from scaling: its Services, and its leader's events."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 import msgspec
@@ -12,7 +12,12 @@ from springtide.apps.doctor.report import Finding
 from springtide.model.event import REPLICAS_COMPONENT, InputEvent
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
-from springtide.replicas.model.scaling_events import BLOCK_S, BlockReason, ScalingReason
+from springtide.replicas.model.scaling_events import (
+    BLOCK_S,
+    RESET_REMEDY,
+    BlockReason,
+    ScalingReason,
+)
 from springtide.replicas.wire.services import patch_command, unchanged_services
 from springtide.replicas.wire.workload_schema import ServiceManifest
 from springtide.wire.k8s.api_resources import ApiResource
@@ -21,6 +26,8 @@ from springtide.wire.k8s.installation import ListPage
 
 BLOCK_AGE_S_MAX: Final = 3 * BLOCK_S
 """The leader repeats a block while it lasts. This allows for a lost event, or a new leader."""
+RESET_AGE_S_MAX: Final = 30 * 60
+"""GitOps tools apply their manifests more often than this."""
 _SERVICES: Final = ApiResource(kind="Service", plural="services")
 _EVENTS: Final = ApiResource(
     kind="Event", plural="events", field_selector=f"source={REPLICAS_COMPONENT}"
@@ -37,7 +44,9 @@ async def check_scaling(
             are_services_unknown = not await _check_services(probes, workload, notes)
         if not workload.settings.leader_scales:
             continue
-        block = await _current_block(probes, workload, now_s, notes)
+        events = await _leader_events(probes, workload, notes)
+        probes.findings += _check_resets(workload, events, now_s)
+        block = _current_block(events, now_s)
         if block is None:
             continue
         # The Services and the pods themselves are newer than an event about them.
@@ -82,19 +91,38 @@ async def _check_services(
     return True
 
 
-async def _current_block(
-    probes: ClusterProbes, workload: ConfiguredWorkload, now_s: float, notes: list[str]
-) -> InputEvent | None:
+async def _leader_events(
+    probes: ClusterProbes, workload: ConfiguredWorkload, notes: list[str]
+) -> list[InputEvent]:
     resource = replace(_EVENTS, namespace=workload.namespace)
     listed = await probes.items(resource, ListPage[msgspec.Raw])
     if listed is None:
         notes.append(f"The scaling of {workload.label} was not checked: you may not list events.")
-        return None
-    changes = []
-    for label, event in filter(None, map(read_event, listed)):
-        is_own = label == workload.label and event.component == REPLICAS_COMPONENT
-        if is_own and event.reason in _BLOCK_CHANGES and now_s - event.seen_s <= BLOCK_AGE_S_MAX:
-            changes.append(event)
+        return []
+    return [
+        event
+        for label, event in filter(None, map(read_event, listed))
+        if label == workload.label and event.component == REPLICAS_COMPONENT
+    ]
+
+
+def _check_resets(
+    workload: ConfiguredWorkload, events: Sequence[InputEvent], now_s: float
+) -> Iterator[Finding]:
+    """Once is no pattern: someone may have scaled by hand."""
+    resets = [event for event in events if event.reason == ScalingReason.COUNT_RESET]
+    count = sum(event.count for event in resets)
+    if count > 1 and any(now_s - event.seen_s <= RESET_AGE_S_MAX for event in resets):
+        message = f"Something else has lowered its count {count} times, below what the load needs."
+        yield Finding("autoscaler", workload.label, message, RESET_REMEDY)
+
+
+def _current_block(events: Sequence[InputEvent], now_s: float) -> InputEvent | None:
+    changes = [
+        event
+        for event in events
+        if event.reason in _BLOCK_CHANGES and now_s - event.seen_s <= BLOCK_AGE_S_MAX
+    ]
     # A new block is recorded only once it has lasted, so an end in the same second came after it.
     changes.sort(key=lambda event: (event.seen_s, event.reason == ScalingReason.UNBLOCKED))
     if not changes or changes[-1].reason == ScalingReason.UNBLOCKED:

@@ -68,6 +68,14 @@ def names_victims(settings: ReplicaSettings, *, has_ordinals: bool) -> bool:
     return settings.is_coordinated and follows_workload(settings)
 
 
+def needs_records(settings: ReplicaSettings) -> bool:
+    """Return whether a StatefulSet's floor needs the records of members that are down or gone.
+
+    A leader that asks each pod before it lowers the count needs them only for state on a volume.
+    """
+    return not (settings.leader_scales and settings.has_only_requests)
+
+
 def label_rules(settings: ReplicaSettings, *, has_ordinals: bool) -> LabelRules:
     """In observe mode, labels ignore the desired count."""
     mode = settings.knobs.mode
@@ -98,6 +106,8 @@ def export_rules(settings: ReplicaSettings) -> ExportRules:
 def recovery_config(settings: ReplicaSettings) -> RecoveryConfig:
     is_observing = settings.knobs.mode is ControllerMode.OBSERVE
     return RecoveryConfig(
+        # A leader that sets the count compares the pods with the status before every step.
+        is_enabled=not settings.leader_scales,
         window_down_ms=settings.windows.down_ms,
         wait_ms_max=settings.windows.down_ms + settings.unavailable_timeout_ms,
         compares_labels=settings.labels.is_led and not is_observing,
@@ -110,7 +120,8 @@ def leadership_timing(settings: ReplicaSettings) -> LeadershipTiming:
     return LeadershipTiming(
         ttl_ms=settings.lease_ttl_ms,
         safety_ms=settings.lease_ttl_ms // SAFETY_DIVISOR,
-        pull_interval_ms=settings.pull.interval_ms,
+        # The pods' own loads are current at once, so a leader that reads them need not warm up.
+        pull_interval_ms=0 if settings.leader_scales else settings.pull.interval_ms,
     )
 
 

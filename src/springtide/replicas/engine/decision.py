@@ -1,7 +1,7 @@
 """The leader's state machine: from policy values, through providers, to a new status.
 
-Stabilization windows reset when the status is lost or overwritten, and after a window without
-evaluations. Rounds use Unix time; windows use monotonic time.
+Stabilization windows reset when the status is lost, and after a window without evaluations. A new
+leader continues them from the status. Rounds use Unix time; windows use monotonic time.
 
 Every member feeds each status to its own machine, so a new leader knows the current round.
 """
@@ -17,6 +17,8 @@ from springtide.replicas.engine.deployment.view import DeploymentView
 from springtide.replicas.engine.evaluation import ReplicaCounts, ReplicaEvaluation, evaluate
 from springtide.replicas.engine.holds import apply_holds, describe_down, replicas_for
 from springtide.replicas.engine.legacy_evaluation import LegacyWindows, evaluate_legacy
+from springtide.replicas.engine.low_loads import low_loads, resume_windows
+from springtide.replicas.engine.partial_totals import AcceptedTotals, accept_partial_totals
 from springtide.replicas.engine.phases import current_replicas
 from springtide.replicas.engine.policy_limits import (
     PolicyLimitInput,
@@ -31,7 +33,7 @@ from springtide.replicas.engine.providers import (
 )
 from springtide.replicas.engine.readings import apply_fallbacks, describe_unknowns, policy_readings
 from springtide.replicas.engine.round_config import RoundConfig
-from springtide.replicas.engine.round_messages import Decided, PrimeWindows
+from springtide.replicas.engine.round_messages import Decided, PrimeWindows, ResumeWindows
 from springtide.replicas.engine.rounds import RoundState
 from springtide.replicas.engine.stabilization import (
     StabilizationWindows,
@@ -46,9 +48,12 @@ from springtide.replicas.model.policy import MetricPolicy
 
 
 class DecisionConfig(msgspec.Struct, frozen=True, kw_only=True):
+    """A total that lacks members blocks a scale-down for `partial_wait_ms`."""
+
     policies: tuple[MetricPolicy, ...]
     rounds: RoundConfig
     providers: tuple[ProviderRef, ...] = ()
+    partial_wait_ms: int = 600_000
 
 
 class EvaluationDue(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -90,11 +95,13 @@ class DecisionState(msgspec.Struct, frozen=True, kw_only=True):
     policy_windows: PolicyWindows = PolicyWindows()
     policy_messages: tuple[str, ...] = ()
     failures: dict[str, int] = {}
+    totals: AcceptedTotals = AcceptedTotals()
     rounds: RoundState = RoundState()
     due: EvaluationDue | None = None
     provider_chain: providers.ProviderChain | None = None
     override: int | None = None
     is_forced: bool = False
+    must_resume: bool = False
 
 
 class Evaluated(msgspec.Struct, frozen=True):
@@ -139,14 +146,31 @@ def _begin_evaluation(
     config: DecisionConfig, state: DecisionState, due: EvaluationDue
 ) -> Transition:
     """Combine the policies, within their own limits once a status exists."""
+    totals = accept_partial_totals(
+        config.policies,
+        due.values,
+        state.totals.since_ms,
+        now_ms=due.monotonic_ms,
+        wait_ms=config.partial_wait_ms,
+    )
+    state = replace(state, totals=totals)
     fallbacks = apply_fallbacks(
-        config.policies, policy_readings(config.policies, due.values), state.failures
+        config.policies, policy_readings(config.policies, totals.values), state.failures
     )
     readings = fallbacks.readings
     is_truncated = config.rounds.knobs.rounding is Rounding.TRUNCATE
     status = state.rounds.status
     state = replace(state, due=due, policy_messages=fallbacks.messages, failures=fallbacks.failures)
     suggestion = combine(readings, is_truncated=is_truncated)
+    if status is not None and state.must_resume:
+        windows = resume_windows(
+            state.windows,
+            status.low_loads,
+            expect=status.expect,
+            now_ms=due.now_ms,
+            monotonic_ms=due.monotonic_ms,
+        )
+        state = replace(state, windows=windows, must_resume=False)
     if status is not None:
         limit_input = PolicyLimitInput(
             expect=status.expect,
@@ -212,7 +236,9 @@ def _decide(
             )
             suggestion = replace(suggestion, down=needed)
         state, result, message = _evaluate(config, state, due, suggestion, counts)
-        hold_result = apply_holds(result, counts, due.holds, limits=config.rounds.limits)
+        kept = replicas_for(state.totals.kept, down)
+        limits = config.rounds.limits
+        hold_result = apply_holds(result, counts, due.holds, limits=limits, kept=kept)
         expect = hold_result.replicas
         is_held = is_held or result < expect
         unknowns = describe_unknowns(config.policies, due.values)
@@ -227,6 +253,7 @@ def _decide(
         is_down_unknown=state.override is None and (suggestion.down is None or bool(due.holds)),
         are_victims_drained=due.are_victims_drained,
         deployment=due.deployment,
+        low_loads=low_loads(state.windows, now_ms=due.now_ms, monotonic_ms=due.monotonic_ms),
     )
     state, commands = _step_rounds(config, state, decided, monotonic_ms=due.monotonic_ms)
     return state, (Evaluated(expect, suggestion, why, is_held), *commands)
@@ -284,6 +311,8 @@ def _step_rounds(
         match command:
             case PrimeWindows(expect=expect):
                 state = _reset_windows(state, expect, monotonic_ms)
+            case ResumeWindows():
+                state = replace(_reset_unstored_windows(state), must_resume=True)
             case other:
                 forwarded.append(other)
     return state, tuple(forwarded)
@@ -293,9 +322,11 @@ def _reset_windows(state: DecisionState, expect: int, monotonic_ms: int | None) 
     windows = replace(state.windows, recommendations=())
     if monotonic_ms is not None:
         windows = reset_windows(windows, now_ms=monotonic_ms, expect=expect)
+    return replace(_reset_unstored_windows(state), windows=windows, must_resume=False)
+
+
+def _reset_unstored_windows(state: DecisionState) -> DecisionState:
     up = replace(state.legacy_windows.up, ends_ms=0, pending=0, reached=0)
     down = replace(state.legacy_windows.down, ends_ms=0, pending=0, reached=0)
     legacy_windows = LegacyWindows(up=up, down=down)
-    return replace(
-        state, windows=windows, legacy_windows=legacy_windows, policy_windows=PolicyWindows()
-    )
+    return replace(state, legacy_windows=legacy_windows, policy_windows=PolicyWindows())

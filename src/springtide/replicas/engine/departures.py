@@ -20,10 +20,11 @@ def departing_members(
     pods: Sequence[WorkloadPod],
     *,
     count: int,
+    lost: frozenset[str],
 ) -> set[str] | None:
     """Return the members that `count` may delete, or None if they are no longer those planned.
 
-    `members` and `pods` are newer than the view.
+    `members`, `pods` and `lost` are newer than the view.
     """
     names = {pod.name for pod in pods}
     present = [member for member in members if member.name in names]
@@ -31,7 +32,7 @@ def departing_members(
         return {member.name for member in present if (member.index or 0) > count}
     if names != {pod.name for pod in view.pods}:
         return None
-    view = replace(view, pods=counted_pods(members, pods))
+    view = replace(view, pods=counted_pods(members, pods, lost))
     if count < safe_count(view, status, is_returning=False):
         return None
     drained = {pod.name for pod in view.pods if pod.is_drained}

@@ -64,7 +64,12 @@ def evaluate(
     demand = _demand(clamp_scale_down(suggestion), counts)
     step = _step(demand.replicas, counts, limits)
     bounds = _bounds(step.replicas, counts.floor, limits)
-    stabilized = stabilize(windows, bounds.replicas, now_ms=now_ms, expect=counts.expect)
+    known_part = None
+    if suggestion.down is None and counts.override is None:
+        known_part = apply_bounds(suggestion.up or 0, floor=counts.floor, limits=limits)
+    stabilized = stabilize(
+        windows, bounds.replicas, now_ms=now_ms, expect=counts.expect, known_part=known_part
+    )
     skips_windows = counts.is_forced and counts.override is not None
     unbounded = bounds.replicas if skips_windows else stabilized.replicas
     replicas = apply_bounds(unbounded, floor=counts.floor, limits=limits)

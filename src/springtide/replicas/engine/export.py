@@ -5,7 +5,7 @@ partitioned member cannot block scaling forever. A member exports its index whil
 zero for long enough to be scraped.
 """
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 from typing import Final
 
 import msgspec
@@ -113,12 +113,12 @@ def has_lingered(rules: ExportRules, member: ExportInput) -> bool:
     return has_stopped and member.unready_ms is not None and member.unready_ms >= rules.linger_ms
 
 
-def undrained_members(members: Iterable[Member]) -> list[Member]:
+def undrained_members(members: Iterable[Member], lost: Container[str] = ()) -> list[Member]:
     """Return the members whose pods the floor must keep, as far as the store shows."""
     undrained = []
     for member in members:
         # A terminating pod is past protecting, and counting it would bring it back.
-        if member.is_stopping and not member.is_alive:
+        if (member.is_stopping and not member.is_alive) or member.name in lost:
             continue
         # The application keeps its sessions while its sidecar is down, or before it has one.
         is_silent = not member.is_alive or member.started_ms == 0

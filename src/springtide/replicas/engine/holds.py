@@ -25,13 +25,24 @@ class HoldResult(msgspec.Struct, frozen=True):
 
 
 def apply_holds(
-    replicas: int, counts: ReplicaCounts, holds: tuple[str, ...], *, limits: ReplicaLimits
+    replicas: int,
+    counts: ReplicaCounts,
+    holds: tuple[str, ...],
+    *,
+    limits: ReplicaLimits,
+    kept: int = 0,
 ) -> HoldResult:
+    """Without a hold, the count still does not fall below `kept`, which unknown loads may need."""
+    unchanged = min(counts.expect, limits.maximum)
     is_forced = counts.is_forced and counts.override is not None
-    allowed = replicas if is_forced else max(replicas, min(counts.expect, limits.maximum))
-    if not holds or allowed == replicas:
+    if is_forced or replicas >= unchanged:
         return HoldResult(replicas, holds)
-    return HoldResult(allowed, (*holds, f"Scale-down is blocked; keeping {allowed}."))
+    if holds:
+        return HoldResult(unchanged, (*holds, f"Scale-down is blocked; keeping {unchanged}."))
+    if replicas < kept and counts.override is None:
+        kept = min(kept, unchanged)
+        return HoldResult(kept, (f"A member of unknown load counts as full; keeping {kept}.",))
+    return HoldResult(replicas, ())
 
 
 def gap_holds(live: Collection[int], down: Collection[int] = ()) -> tuple[str, ...]:

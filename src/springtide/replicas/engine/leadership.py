@@ -1,7 +1,7 @@
 """Leader election state machine. Times are monotonic.
 
-A new leader reads the status, resets its windows and waits for a full metric poll before it
-decides. A leader that cannot renew steps down before the lock expires. The store's fencing rejects
+A new leader reads the status and waits for a full metric poll before it decides.
+A leader that cannot renew steps down before the lock expires. The store's fencing rejects
 late writes.
 """
 
@@ -108,7 +108,7 @@ class TryLock(msgspec.Struct, frozen=True):
 
 
 class BeginLeading(msgspec.Struct, frozen=True):
-    """Read the status, reset the windows and start polling."""
+    """Read the status and start polling."""
 
     token: int
 

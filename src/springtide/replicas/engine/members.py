@@ -82,15 +82,23 @@ def expected_reporters(members: Iterable[Member], *, now_ms: int, warmup_ms: int
 
 
 def track_unavailable(
-    since_ms: Mapping[int, int], members: Collection[Member], *, now_ms: int, needs_labels: bool
+    since_ms: Mapping[int, int],
+    members: Collection[Member],
+    *,
+    now_ms: int,
+    needs_labels: bool,
+    needs_ready_pod: bool = False,
 ) -> dict[int, int]:
     """Return since when each index up to the highest has lacked a live, Target and Ready member."""
+
+    def is_serving(member: Member) -> bool:
+        if needs_labels and not (member.is_target and member.is_ready):
+            return False
+        # A pod on a dead node keeps its labels.
+        return member.is_alive and (member.is_pod_ready or not needs_ready_pod)
+
     indexes = member_indexes(members)
-    serving = {
-        indexes[member.name]
-        for member in members
-        if member.is_alive and (not needs_labels or (member.is_target and member.is_ready))
-    }
+    serving = {indexes[member.name] for member in members if is_serving(member)}
     return {
         index: since_ms.get(index, now_ms)
         for index in range(1, max(indexes.values(), default=0) + 1)
@@ -99,13 +107,14 @@ def track_unavailable(
 
 
 def without_dead(members: Collection[Member], down: Container[int]) -> list[Member]:
-    """Omit the members that are down and have no process, such as crash-looping pods."""
+    """Omit the members that are down because they cannot serve, and not because they drain."""
+
+    def could_serve(member: Member) -> bool:
+        has_process = member.is_alive or member.is_stopping
+        return has_process and member.is_pod_ready and not member.is_failing
+
     indexes = member_indexes(members)
-    return [
-        member
-        for member in members
-        if member.is_alive or member.is_stopping or indexes[member.name] not in down
-    ]
+    return [member for member in members if could_serve(member) or indexes[member.name] not in down]
 
 
 def find_duplicate(own: Member, members: Iterable[Member]) -> Member | None:

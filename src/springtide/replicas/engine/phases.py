@@ -118,8 +118,13 @@ def reschedule_round(status: ScalingStatus, wanted: RoundSchedule, *, now_ms: in
 
 
 def shift_round(status: ScalingStatus, by_ms: int) -> ScalingStatus:
+    low_loads = [
+        replace(low, since_ms=low.since_ms + by_ms) if low.since_ms else low
+        for low in status.low_loads
+    ]
     return replace(
         status,
+        low_loads=tuple(low_loads),
         start_ms=status.start_ms + by_ms,
         end_ms=status.end_ms + by_ms,
         scaling_ms=status.scaling_ms + by_ms,

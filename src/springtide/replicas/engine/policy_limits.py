@@ -1,7 +1,7 @@
 """Per-policy step limits and stabilization windows, applied before policies are combined.
 
 They limit only the change that a policy may request, and are tracked per direction. An unknown
-value requests no change, and so blocks one for a full window.
+value requests no change, and restarts a window only if it lasts for all of it.
 """
 
 from collections.abc import Iterable
@@ -144,9 +144,9 @@ def _stabilize(
     windows = reset_if_idle(
         rule.windows, now_ms=now_ms, expect=expect, idle_ms_max=limit_input.idle_ms_max
     )
-    requested = expect
-    if suggested is not None:
-        requested = step_toward(
-            suggested, expect=expect, current=limit_input.current, limits=rule.limits
-        )
+    if suggested is None:
+        return stabilize(windows, expect, now_ms=now_ms, expect=expect, known_part=0)
+    requested = step_toward(
+        suggested, expect=expect, current=limit_input.current, limits=rule.limits
+    )
     return stabilize(windows, requested, now_ms=now_ms, expect=expect)

@@ -8,7 +8,7 @@ from springtide.replicas.engine.deployment.plan import DeploymentPlan
 from springtide.replicas.engine.deployment.view import DeploymentView
 from springtide.replicas.engine.workload_changes import StatefulSetView
 from springtide.replicas.model.limits import RoundSchedule
-from springtide.replicas.model.status import ScalingStatus
+from springtide.replicas.model.status import LowLoad, ScalingStatus
 
 
 class StatusSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -43,6 +43,7 @@ class Decided(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     is_down_unknown: bool = False
     are_victims_drained: bool = False
     deployment: DeploymentView | None = None
+    low_loads: tuple[LowLoad, ...] = ()
 
 
 class WorkloadSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
@@ -98,6 +99,10 @@ class PrimeWindows(msgspec.Struct, frozen=True):
     expect: int
 
 
+class ResumeWindows(msgspec.Struct, frozen=True):
+    """Continue the stabilization windows from the status, which another leader may have written."""
+
+
 class ReportProblem(msgspec.Struct, frozen=True):
     message: str
 
@@ -112,4 +117,6 @@ Event: TypeAlias = (
     | NotWritten
     | LeadershipStarted
 )
-Command: TypeAlias = PutStatus | ReadStatus | PrimeWindows | ReportProblem | DeploymentPlan
+Command: TypeAlias = (
+    PutStatus | ReadStatus | PrimeWindows | ResumeWindows | ReportProblem | DeploymentPlan
+)

@@ -1,7 +1,7 @@
 """State machine that turns decisions into conditional status writes.
 
-After a conflict the writer rereads the status and resets its windows instead of retrying. Only a
-scale-up may preempt a running round. A pending scale-down is cancelled if its inputs stay unknown.
+After a conflict the writer rereads the status instead of retrying. Only a scale-up may preempt a
+running round. A pending scale-down is cancelled if its inputs stay unknown.
 A deleted status is restored from the last known one.
 """
 
@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from springtide.replicas.engine.deployment.plan import LoadCount, plan_deployment
 from springtide.replicas.engine.deployment.view import DeploymentView
+from springtide.replicas.engine.low_loads import are_same
 from springtide.replicas.engine.phases import (
     RoundDecision,
     RoundPhase,
@@ -35,6 +36,7 @@ from springtide.replicas.engine.round_messages import (
     ReadStatus,
     ReportProblem,
     Rescheduled,
+    ResumeWindows,
     StatusSeen,
     StatusUnreadable,
     WorkloadSeen,
@@ -110,11 +112,12 @@ def _put_changed(
 ) -> Transition:
     if status == state.status:
         return state, ()
-    state, commands = _put(state, replace(status, written_ms=now_ms))
-    if status.expect > decided:
-        # An adopted count lasts for at least a scale-down window.
-        return state, (*commands, PrimeWindows(status.expect))
-    return state, commands
+    status = replace(status, written_ms=now_ms)
+    if status.expect <= decided:
+        return _put(state, status)
+    # An adopted count lasts for at least a scale-down window.
+    state, commands = _put(state, replace(status, low_loads=()))
+    return state, (*commands, PrimeWindows(status.expect))
 
 
 def _reschedule(state: RoundState, schedule: RoundSchedule, now_ms: int) -> Transition:
@@ -148,7 +151,7 @@ def _on_status(config: RoundConfig, state: RoundState, event: StatusSeen) -> Tra
     state = replace(
         state, status=stored, revision=event.revision, is_reading=False, is_unreadable=False
     )
-    return state, (PrimeWindows(stored.expect),) if was_reading else ()
+    return state, (ResumeWindows(),) if was_reading else ()
 
 
 def _on_unreadable(state: RoundState, event: StatusUnreadable) -> Transition:
@@ -177,8 +180,13 @@ def _on_decision(config: RoundConfig, state: RoundState, event: Decided) -> Tran
         return _put(state, restored)
     if event.deployment is not None:
         return _on_deployment_decision(config, state, status, event, event.deployment)
-    next_status = _next_status(config, state, status, event)
-    return _put(state, next_status) if next_status is not None else (state, ())
+    status = _with_low_loads(_next_status(config, state, status, event) or status, event)
+    return _put_changed(state, status, decided=status.expect, now_ms=event.now_ms)
+
+
+def _with_low_loads(status: ScalingStatus, event: Decided) -> ScalingStatus:
+    low_loads = tuple(low for low in event.low_loads if low.replicas < status.expect)
+    return status if are_same(status.low_loads, low_loads) else replace(status, low_loads=low_loads)
 
 
 def _on_deployment_decision(
@@ -193,7 +201,8 @@ def _on_deployment_decision(
         status, load = cancel_round(status, now_ms=event.now_ms), None
     plan = plan_deployment(config, view, status, load, now_ms=event.now_ms)
     decided = max(status.expect, event.replicas)
-    state, commands = _put_changed(state, plan.status, decided=decided, now_ms=event.now_ms)
+    status = _with_low_loads(plan.status, event)
+    state, commands = _put_changed(state, status, decided=decided, now_ms=event.now_ms)
     return state, (*commands, plan)
 
 

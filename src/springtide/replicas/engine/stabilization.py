@@ -13,8 +13,11 @@ RECORDS_MAX: Final = 4096
 
 
 class Recommendation(msgspec.Struct, frozen=True, gc=False):
+    """One that `is_partial` is a lower bound, because a part of the load was unknown."""
+
     at_ms: int
     replicas: int
+    is_partial: bool = False
 
 
 class StabilizationWindows(msgspec.Struct, frozen=True, kw_only=True):
@@ -48,16 +51,27 @@ def reset_if_idle(
 
 
 def stabilize(
-    windows: StabilizationWindows, raw: int, *, now_ms: int, expect: int
+    windows: StabilizationWindows,
+    raw: int,
+    *,
+    now_ms: int,
+    expect: int,
+    known_part: int | None = None,
 ) -> StabilizationResult:
-    """Record the recommendation `raw` and return the stabilized count."""
+    """Record the recommendation `raw` and return the stabilized count.
+
+    If the load is not fully known, `raw` keeps the count, and `known_part` is what the known load
+    needs. Only that can contradict the window, until the window has no complete reading left.
+    """
     history = windows.recommendations
     lowest = min([raw, *_within(history, now_ms - windows.up_ms)])
     highest = max([raw, *_within(history, now_ms - windows.down_ms)])
     replicas = min(max(expect, lowest), highest)
-    return StabilizationResult(
-        replicas=replicas, windows=_record(windows, Recommendation(now_ms, raw))
-    )
+    new = Recommendation(now_ms, raw, is_partial=known_part is not None)
+    complete = tuple(record for record in history if not record.is_partial)
+    if known_part is not None and _within(complete, now_ms - windows.down_ms):
+        new = Recommendation(now_ms, min(raw, known_part), is_partial=True)
+    return StabilizationResult(replicas=replicas, windows=_record(windows, new))
 
 
 def _within(recommendations: tuple[Recommendation, ...], after_ms: int) -> list[int]:

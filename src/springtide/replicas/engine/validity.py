@@ -64,9 +64,19 @@ class UnknownValue(msgspec.Struct, frozen=True):
 PolicyValue: TypeAlias = Decimal | UnknownValue
 
 
+class PartialTotal(msgspec.Struct, frozen=True, kw_only=True):
+    """A valid total that lacks the load of `missing` serving members."""
+
+    known: Decimal
+    missing: int
+
+
 class PolicyValues(msgspec.Struct, frozen=True, kw_only=True):
+    """`partial` is set if `down` is unknown only because some members report no load."""
+
     up: PolicyValue
     down: PolicyValue
+    partial: PartialTotal | None = None
 
 
 class ValidityContext(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -96,10 +106,21 @@ def validate_result(
     if rows.fresh_values:
         # Collectors repeat a dead member's last sample. The other members still justify a scale-up.
         fresh = msgspec.structs.replace(rows, values=rows.fresh_values, age_s=Decimal(0))
-    return PolicyValues(
-        up=_validate(policy, fresh, context, ScaleDirection.UP),
-        down=_validate(policy, rows, context, ScaleDirection.DOWN),
-    )
+    up = _validate(policy, fresh, context, ScaleDirection.UP)
+    down = _validate(policy, rows, context, ScaleDirection.DOWN)
+    if isinstance(up, UnknownValue) or not isinstance(down, UnknownValue):
+        return PolicyValues(up=up, down=down)
+    return PolicyValues(up=up, down=down, partial=_partial_total(policy, rows, context))
+
+
+def _partial_total(
+    policy: MetricPolicy, rows: QueryRows, context: ValidityContext
+) -> PartialTotal | None:
+    of_any_members = msgspec.structs.replace(context, members_expected=0)
+    known = _validate(policy, rows, of_any_members, ScaleDirection.DOWN)
+    if isinstance(known, UnknownValue) or rows.count is None or not rows.count.is_finite():
+        return None
+    return PartialTotal(known=known, missing=context.members_expected - int(rows.count))
 
 
 def is_retryable(value: PolicyValue) -> bool:
@@ -208,10 +229,6 @@ def _check_coverage(
     policy: MetricPolicy, rows: QueryRows, context: ValidityContext, direction: ScaleDirection
 ) -> Iterator[UnknownValue]:
     validity, is_up = policy.validity, direction is ScaleDirection.UP
-    if rows.missing is not None:
-        if rows.missing and not is_up:
-            yield UnknownValue(UnknownReason.COVERAGE, rows.missing)
-        return
     permille = validity.coverage_up_permille if is_up else validity.coverage_down_permille
     expected = context.members_expected
     if is_up and expected:

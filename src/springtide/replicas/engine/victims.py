@@ -55,7 +55,8 @@ class PodsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     The count must be read after the pods, so that it accounts for every deletion. Only the leader
     sets costs, but all members verify deletions, in case the leader itself is the wrong victim.
-    If `is_planned`, the costs come with `CostsPlanned` instead.
+    If `is_planned`, the costs come with `CostsPlanned` instead. A count that `is_foreign` is lower
+    than the leader would set it.
     """
 
     pods: tuple[DeploymentPod, ...]
@@ -67,6 +68,7 @@ class PodsSeen(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     is_planned: bool = False
     is_stale: bool = False
     is_updating: bool = False
+    is_foreign: bool = False
 
 
 class DrainsSeen(msgspec.Struct, frozen=True, tag=True):
@@ -158,7 +160,8 @@ def _verify_deletions(
     picked = sorted(deleted, key=_was_serving)[:expected]
     suspects = state.suspects.union(pod.name for pod in picked if _was_serving(pod)) - state.drained
     # An update deletes serving pods too, and during a store outage a pod can drain unseen.
-    is_uncertain = event.is_updating or event.is_stale
+    # Someone else's count says nothing against the leader's choice of pods.
+    is_uncertain = event.is_updating or event.is_stale or event.is_foreign
     if is_uncertain or state.is_uncertain:
         suspects = frozenset()
     wrong = tuple(sorted(suspects - state.stopping))

@@ -14,8 +14,9 @@ from springtide.replicas.member.evaluation_inputs import EvaluationInputs
 from springtide.replicas.member.index_allocator import IndexAllocator
 from springtide.replicas.member.label_publisher import LabelPublisher
 from springtide.replicas.member.leader import LeaderLoop
-from springtide.replicas.member.metric_poller import MetricPoller, Metrics
+from springtide.replicas.member.metric_poller import MetricPoller
 from springtide.replicas.member.peer_loads import PeerLoads, ReadPeer
+from springtide.replicas.member.prometheus_loads import Metrics, PrometheusLoads
 from springtide.replicas.member.scaled_workload import ScaledWorkload
 from springtide.replicas.member.snapshot_builder import SnapshotBuilder
 from springtide.replicas.member.store_watcher import StoreWatcher
@@ -33,9 +34,10 @@ class ControllerComponents:
         is_deterministic = context.settings.knobs.election is ElectionMode.DETERMINISTIC
         lock = DeterministicLock(is_in_use=is_deterministic)
         self.labels = LabelPublisher(context)
-        self.peers = PeerLoads(context, self.labels, lambda: self.poller.members)
-        source = self.peers if context.settings.leader_scales else metrics
-        self.poller: MetricPoller = MetricPoller(context, source, random_permille=random_permille)
+        self.peers = PeerLoads(context, self.labels)
+        prometheus = PrometheusLoads(context, metrics)
+        source = self.peers if context.settings.leader_scales else prometheus
+        self.poller = MetricPoller(context, source, random_permille=random_permille)
         self.runner = DecisionRunner(context)
         self.inputs = EvaluationInputs(
             context, poller=self.poller, labels=self.labels, runner=self.runner
@@ -46,7 +48,7 @@ class ControllerComponents:
         )
         self.leader.elector = self.elector
         self.allocator = IndexAllocator(context, self.labels)
-        self.discoveries = DiscoveryRegistry(context, metrics, random_permille=random_permille)
+        self.discoveries = DiscoveryRegistry(context, prometheus, random_permille=random_permille)
         self.watcher = StoreWatcher(
             context,
             labels=self.labels,

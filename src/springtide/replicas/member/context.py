@@ -12,6 +12,7 @@ from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.json_log import Log
 from springtide.replicas.engine.config import names_victims
+from springtide.replicas.engine.lost_pods import LostPods
 from springtide.replicas.member.callbacks import ApplicationChecks
 from springtide.replicas.member.events import Complaint, EventDispatcher
 from springtide.replicas.member.snapshot import MemberCounters, ReportedProblem
@@ -97,6 +98,7 @@ class MemberContext:
         """Whether the Deployment has pods of several templates."""
         self.unavailable_since_ms: dict[int, int] = {}
         """Since when each index has had no serving member, in monotonic time."""
+        self.lost_pods = LostPods()
         self._transitions: Counter[tuple[str, str]] = Counter()
         self._backend_errors: Counter[str] = Counter()
         self._exits: Counter[str] = Counter()

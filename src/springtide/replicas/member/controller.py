@@ -19,8 +19,9 @@ from springtide.replicas.member.context import CALL_S_MAX, Identity, MemberClock
 from springtide.replicas.member.discoveries import DiscoverySetup
 from springtide.replicas.member.discovery import Discovery
 from springtide.replicas.member.events import Kind, RoundChanged
-from springtide.replicas.member.metric_poller import Metrics, NoMetrics, PolicyPull
+from springtide.replicas.member.metric_poller import PolicyPull
 from springtide.replicas.member.overrides import ManualOverrides
+from springtide.replicas.member.prometheus_loads import Metrics, NoMetrics
 from springtide.replicas.member.provider_registry import ReplicaProvider
 from springtide.replicas.member.snapshot import Snapshot
 from springtide.replicas.member.withdrawal import Withdrawal

@@ -60,8 +60,11 @@ class DeletionCoordinator:
 
     def pods(self) -> tuple[DeploymentPod, ...]:
         if self._context.names_victims:
-            return counted_pods(self._members, self._context.pods)
+            return counted_pods(self._members, self._context.pods, self._lost())
         return ranked_pods(self._members)
+
+    def _lost(self) -> frozenset[str]:
+        return self._context.lost_pods.among(self._members)
 
     def observe(
         self,
@@ -98,7 +101,8 @@ class DeletionCoordinator:
         """Return the number of Ready members, or None without coordination."""
         if not self.is_enabled:
             return None
-        count = sum(member.is_ready and member.is_alive for member in self._members)
+        ready = {member.name for member in self._members if member.is_ready and member.is_alive}
+        count = len(ready - self._lost())
         limit = self.floor_max(status)
         if limit is None or self._context.settings.knobs.has_legacy_labels:
             return count
@@ -134,6 +138,7 @@ class DeletionCoordinator:
         if status is None:
             self.state = replace(self.state, replicas=replicas)
             return
+        is_too_low = replicas is not None and replicas < max(status.current, status.expect)
         event = PodsSeen(
             pods=pods,
             expect=status.expect,
@@ -144,6 +149,7 @@ class DeletionCoordinator:
             is_stale=not is_current,
             is_planned=self._context.names_victims,
             is_updating=self._context.is_updating,
+            is_foreign=is_too_low and self._context.settings.leader_scales,
         )
         await self._handle(event)
 

@@ -6,7 +6,8 @@ from typing import Final, Never, TypeAlias
 
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.discovery import Discovery
-from springtide.replicas.member.metric_poller import MetricPoller, Metrics
+from springtide.replicas.member.load_source import LoadSource
+from springtide.replicas.member.metric_poller import MetricPoller
 from springtide.replicas.member.write_queue import ValueWriteQueue
 from springtide.replicas.model.member import Member
 from springtide.replicas.model.values import CUSTOM, ValueFolder, ValueKey, key_problem
@@ -19,10 +20,10 @@ DiscoverySetup: TypeAlias = Callable[[Discovery], None]
 
 class DiscoveryRegistry:
     def __init__(
-        self, context: MemberContext, metrics: Metrics, *, random_permille: Callable[[], int]
+        self, context: MemberContext, source: LoadSource, *, random_permille: Callable[[], int]
     ) -> None:
         self._context = context
-        self._metrics = metrics
+        self._source = source
         self._random_permille = random_permille
         self._by_name: dict[str, tuple[Discovery, DiscoverySetup]] = {}
         self._members: tuple[Member, ...] = ()
@@ -125,7 +126,7 @@ class DiscoveryRegistry:
     def _make_poller(self) -> MetricPoller:
         poller = MetricPoller(
             self._context,
-            self._metrics,
+            self._source,
             random_permille=self._random_permille,
             policies_of=lambda _: (),
         )

@@ -5,7 +5,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.replicas.engine import recovery
-from springtide.replicas.engine.config import follows_workload, recovery_config
+from springtide.replicas.engine.config import follows_workload, needs_records, recovery_config
 from springtide.replicas.engine.decision import EvaluationDue
 from springtide.replicas.engine.deployment.plan import UPDATING
 from springtide.replicas.engine.deployment.view import DeploymentView
@@ -27,7 +27,6 @@ from springtide.replicas.member.label_publisher import LabelPublisher
 from springtide.replicas.member.metric_poller import MetricPoller
 from springtide.replicas.model.member import Member
 from springtide.replicas.model.pod import PodStage
-from springtide.replicas.model.query_result import QuerySucceeded
 from springtide.replicas.model.status import ScalingStatus
 
 OUTAGE_CAUSE: Final = "outage"
@@ -166,10 +165,21 @@ class EvaluationInputs:
             pull.last_poll for pull in self._poller.pulls.values() if pull.last_poll is not None
         ]
         if results:
-            is_unavailable = not any(
-                isinstance(polled.result, QuerySucceeded) for polled in results
-            )
+            is_unavailable = all(polled.reading.error is not None for polled in results)
             self.outages.record(OutageSource.METRICS, is_unavailable=is_unavailable)
+
+    def note_lost_pods(self, *, is_leader: bool) -> None:
+        context = self._context
+        if not is_leader:
+            context.lost_pods.silent = frozenset()
+        # A StatefulSet's pod may have state on its volume, which a restart recovers.
+        may_lose = context.names_victims or not needs_records(context.settings)
+        if may_lose and self._is_current():
+            context.lost_pods.update(
+                self._poller.members,
+                now_ms=context.clocks.monotonic_ms(),
+                timeout_ms=context.settings.unavailable_timeout_ms,
+            )
 
     def expire_workload(self) -> None:
         """Let the next `check_workload` read the workload, however recent the last read is."""
@@ -214,6 +224,9 @@ class EvaluationInputs:
         expect = 0 if status is None else status.expect
         unavailable = running.intersection(self._context.unavailable_since_ms) - down
         has_stable_indexes = self._context.identity.has_ordinal or self._context.is_allocated
+        if self._context.settings.leader_scales and self._context.names_victims:
+            # Such a pod is named first. If it cannot go yet, the others drain in the meantime.
+            unavailable = set()
         return (
             *self.outages.state.holds,
             *self.coordinator.state.holds,

@@ -30,6 +30,8 @@ from springtide.wire.origin import Origin
 STATEFUL_SET: Final = "StatefulSet"
 PERMILLES: Final = 1001
 RETRY_S: Final = 5.0
+RECONNECT_S_MAX: Final = 3.0
+"""No member leads until its watches are back. A server that asks for a longer wait gets it."""
 NO_ORDINAL: Final = (
     'The name "{name}" does not end in an ordinal, so the member\'s rank is used as its index. '
     "Set the ordinal with --pod-index or POD_INDEX."
@@ -165,7 +167,9 @@ async def _open_kubernetes_store(
         is_observing=settings.knobs.mode is ControllerMode.OBSERVE,
     )
     timing = KubernetesStoreTiming(clock=system.clock, calendar=system.calendar, rng=system.rng)
-    informer_timing = kube.InformerTiming(clock=system.clock, rng=system.rng)
+    informer_timing = kube.InformerTiming(
+        clock=system.clock, rng=system.rng, backoff_s_max=RECONNECT_S_MAX
+    )
     cluster = kube.KubeCluster(connection, waiting=informer_timing)
     store = KubernetesStore(cluster, config, pace=timing)
     start = await _wait_for_ordinals_start(store.ordinals_start, system)

@@ -70,6 +70,7 @@ class LabelPublisher:
         self._has_ready = False
         self.has_served = False
         self._may_hold_state = True
+        self._is_failing = False
         self._unready_ms = context.clocks.monotonic_ms()
         self.on_change: Callable[[], object] = _noop
         """Called after a label changes and before the application is notified."""
@@ -153,6 +154,7 @@ class LabelPublisher:
             labels=identity.labels,
             follows_victims=context.names_victims,
             may_hold_state=context.names_victims and self._may_hold_state,
+            is_failing=self._is_failing,
         )
 
     async def run(self) -> Never:
@@ -192,7 +194,8 @@ class LabelPublisher:
         stateful = CheckResult.ABSENT
         if state.is_ready and not state.is_target and checks.has_stateful:
             stateful = await checks.stateful()
-        await self._check_earlier_state()
+        earlier = await self._check_earlier_state()
+        await self._publish_failure(ready, claims_state=CheckResult.YES in {stateful, earlier})
         while checks.unreported:
             await self._context.report(checks.unreported.pop(0))
         now_ms = self._context.clocks.now_ms()
@@ -200,21 +203,38 @@ class LabelPublisher:
         self._wakeup.clear()
         return bool(self._pending)
 
-    async def _check_earlier_state(self) -> None:
+    async def _check_earlier_state(self) -> CheckResult:
         """A victim that restarts is never Ready again, but its application may still have sessions."""
         context, plan = self._context, self.state.plan
         is_victim = plan.status is not None and plan.name in plan.status.victims
-        if not (is_victim and self._may_hold_state and context.synced.is_set()):
-            return
         result = CheckResult.ABSENT
+        if not (is_victim and self._may_hold_state and context.synced.is_set()):
+            return result
         if context.checks.has_stateful:
             result = await context.checks.stateful()
         # An application that never started cannot respond, and without a record it never served.
         has_record = any(record.member == plan.name for record in self.protection.records.values())
         if result is CheckResult.YES or (result is CheckResult.UNKNOWN and has_record):
-            return
+            return result
         self._may_hold_state = False
         await self.register()
+        return result
+
+    async def _publish_failure(self, ready: CheckResult, *, claims_state: bool) -> None:
+        """Tell the peers whether a scale-down would wait for this member in vain."""
+        state = self.state
+        if state.is_ready:
+            is_failing = not state.plan.is_available and not state.is_target
+        else:
+            # A member that is meant to serve may still be loading.
+            is_surplus = not should_serve(self._rules(), state.plan)
+            is_failing = is_surplus and ready in {CheckResult.NO, CheckResult.UNKNOWN}
+        # A gauge is no such claim: it keeps its last value when the engine behind it dies.
+        if claims_state and not self._context.settings.has_only_requests:
+            is_failing = False
+        if is_failing != self._is_failing:
+            self._is_failing = is_failing
+            await self.register()
 
     async def _perform_all(self) -> None:
         while self._pending:

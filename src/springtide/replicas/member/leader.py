@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from springtide.replicas.engine import decision, round_messages
 from springtide.replicas.engine.config import (
     initial_windows,
+    leadership_timing,
     policy_windows_after_reload,
     round_config,
     windows_after_reload,
@@ -76,7 +77,9 @@ class LeaderLoop:
         """Start leading."""
         now_ms = self._context.clocks.monotonic_ms()
         self._runner.token, self._has_begun, self.has_led = token, False, True
-        self.next_evaluation_ms = now_ms + self._context.settings.pull.interval_ms
+        self.next_evaluation_ms = (
+            now_ms + leadership_timing(self._context.settings).pull_interval_ms
+        )
         self._poller.begin()
         self._wakeup.set()
 
@@ -144,6 +147,7 @@ class LeaderLoop:
         # 2. Poll the load. A follower keeps track of outages and pods too, since it may lead next.
         await self._poller.pull_due(is_leader=self.is_leader)
         self._inputs.record_metrics_outage()
+        self._inputs.note_lost_pods(is_leader=self.is_leader)
         if not self.is_leader or self.elector is None:
             await self._inputs.check_workload(self.status, is_leader=False)
             return
@@ -244,4 +248,6 @@ class LeaderLoop:
             policies=tuple(pull.policy for pull in self._poller.pulls.values()),
             rounds=round_config(settings),
             providers=self._runner.providers.refs,
+            # Prometheus cannot tell a bad gauge from a pod that has just died. The leader's poll can.
+            partial_wait_ms=0 if settings.leader_scales else settings.unavailable_timeout_ms,
         )

@@ -1,76 +1,36 @@
-"""Polls Prometheus for each policy, validates the results and notifies subscribers."""
+"""Polls the load of each policy, validates the readings and notifies subscribers."""
 
 import asyncio
 from collections import Counter
 from collections.abc import Callable, Iterable
-from typing import Final, Literal, Protocol, TypeAlias, get_args
+from typing import Final, Literal, TypeAlias, get_args
 
 import msgspec
 
 from springtide._compat.members import deprecated_aliases
-from springtide.replicas.engine.config import policies, query_config
-from springtide.replicas.engine.member_loads import member_loads
-from springtide.replicas.engine.members import expected_reporters, member_indexes, without_dead
-from springtide.replicas.engine.metric_names import label_name
-from springtide.replicas.engine.poll_schedule import next_pull_ms, received_ago_ms_max
-from springtide.replicas.engine.queries import (
-    QueryConfig,
-    joint_query,
-    member_query,
-    sample_selector,
-)
-from springtide.replicas.engine.rows import rows_of
-from springtide.replicas.engine.validity import (
-    PolicyValues,
-    UnknownValue,
-    ValidityContext,
-    validate_result,
-)
+from springtide.replicas.engine.config import policies
+from springtide.replicas.engine.poll_schedule import next_pull_ms
+from springtide.replicas.engine.validity import PolicyValues, UnknownValue
 from springtide.replicas.member.callbacks import Callback
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.events import InputUnknown
+from springtide.replicas.member.load_source import LoadReading, LoadSource
 from springtide.replicas.member.snapshot import PolicySnapshot
 from springtide.replicas.model.member import Member
 from springtide.replicas.model.policy import MetricPolicy
-from springtide.replicas.model.query_result import (
-    QueryRejected,
-    QueryResult,
-    QuerySucceeded,
-    Unreachable,
-)
 from springtide.replicas.model.settings import ReplicaSettings
 
 CONCURRENCY_MAX: Final = 16
-MARGIN_MS: Final = 1_000
 
 PollEvent: TypeAlias = Literal["instant", "range", "error", "warning", "ready"]
 
 
-class Metrics(Protocol):
-    """A source of query results."""
-
-    async def answer(self, text: str) -> QueryResult:
-        """Run an instant query. Errors are returned, not raised."""
-        ...
-
-
-class NoMetrics:
-    """Used without Prometheus: every metric is unknown."""
-
-    async def answer(self, text: str) -> QueryResult:
-        """Return a failure."""
-        del text
-        return Unreachable("no Prometheus URL is configured")
-
-
 class PollResult(msgspec.Struct, frozen=True, kw_only=True):
-    """A query result and its arrival in Unix and monotonic time."""
+    """A reading and its arrival in Unix and monotonic time."""
 
-    result: QueryResult
+    reading: LoadReading
     at_ms: int
     monotonic_ms: int
-    members_expected: int
-    members_idle: int = 0
 
 
 class PolicySubscription(msgspec.Struct, frozen=True):
@@ -91,10 +51,9 @@ class PolicySubscription(msgspec.Struct, frozen=True):
 class PolicyPull:
     """A policy with its last result, validated values and next poll."""
 
-    def __init__(self, policy: MetricPolicy, query: str, *, selector: str = "") -> None:
+    def __init__(self, policy: MetricPolicy, query: str) -> None:
         self.policy = policy
         self.query = query
-        self.selector = selector
         self.due_ms = 0
         self.last_poll: PollResult | None = None
         self.values: PolicyValues | None = None
@@ -135,13 +94,13 @@ class PolicyPull:
 
     def _build_snapshot(self) -> PolicySnapshot:
         polled, validated, policy = self.last_poll, self.values, self.policy
-        values = () if polled is None else _values(polled.result, policy)
+        totals = () if polled is None else polled.reading.totals
         up = validated.up if validated is not None else None
         down = validated.down if validated is not None else None
         return PolicySnapshot(
             name=policy.name,
             query=self.query,
-            value=values[0] if values else None,
+            value=float(totals[0]) if totals else None,
             pulled_ms=polled.at_ms if polled is not None else None,
             up_unknown=up.label if isinstance(up, UnknownValue) else "",
             down_unknown=down.label if isinstance(down, UnknownValue) else "",
@@ -154,23 +113,17 @@ class PolicyPull:
         )
 
 
-def _values(result: QueryResult, policy: MetricPolicy) -> tuple[float, ...]:
-    if not isinstance(result, QuerySucceeded):
-        return ()
-    return tuple(float(value) for value in rows_of(result, policy.reduction).values)
-
-
 class MetricPoller:
     def __init__(
         self,
         context: MemberContext,
-        metrics: Metrics,
+        source: LoadSource,
         *,
         random_permille: Callable[[], int],
         policies_of: Callable[[ReplicaSettings], Iterable[MetricPolicy]] = policies,
     ) -> None:
         self._context = context
-        self._metrics = metrics
+        self._source = source
         self._random_permille = random_permille
         self._policies_of = policies_of
         self.members: tuple[Member, ...] = ()
@@ -189,16 +142,9 @@ class MetricPoller:
 
     def add(self, policy: MetricPolicy) -> PolicyPull:
         """Add a policy, replacing any of the same name."""
-        shared = self._query_config()
-        pull = PolicyPull(
-            policy, joint_query(policy, shared), selector=sample_selector(policy, shared)
-        )
+        pull = PolicyPull(policy, self._source.describe(policy))
         self.pulls = {**self.pulls, policy.name: pull}
         return pull
-
-    def _query_config(self) -> QueryConfig:
-        namespace = self._context.identity.namespace
-        return msgspec.structs.replace(query_config(self._context.settings), namespace=namespace)
 
     def begin(self) -> None:
         """Discard all results, so that a new leader polls everything."""
@@ -234,85 +180,39 @@ class MetricPoller:
         values = {}
         for name, pull in self.pulls.items():
             if pull.last_poll is not None:
-                pull.values = self._validate(pull, pull.last_poll, now_ms)
+                age_ms = now_ms - pull.last_poll.monotonic_ms
+                pull.values = pull.last_poll.reading.validate(age_ms, self.members)
                 values[name] = pull.values
         return values
 
     async def member_loads(self) -> dict[str, float]:
-        """Query the load of each member. An unknown one is left out."""
-        results = []
-        for pull in self.pulls.values():
-            query = member_query(pull.policy, self._query_config())
-            if not query or pull.last_poll is None:
-                continue
-            # After a failed poll, a second timeout would only delay the evaluation.
-            if isinstance(pull.last_poll.result, QuerySucceeded):
-                results.append((pull.policy, await self._answer(query)))
-        return member_loads(results, {member.name for member in self.members})
-
-    async def _answer(self, query: str) -> QueryResult:
-        timeout_ms = self._context.settings.pull.timeout_ms
-        try:
-            async with asyncio.timeout((timeout_ms + MARGIN_MS) / 1000):
-                return await self._metrics.answer(query)
-        except TimeoutError:
-            return Unreachable(f"timed out after {timeout_ms / 1000:g} s")
+        """Return the load of each member. An unknown one is left out."""
+        # After a failed poll, a second timeout would only delay the evaluation.
+        readable = [
+            pull.policy
+            for pull in self.pulls.values()
+            if pull.last_poll is not None and pull.last_poll.reading.error is None
+        ]
+        return await self._source.member_loads(readable, self.members)
 
     async def _pull(self, pull: PolicyPull, slots: asyncio.Semaphore) -> None:
         settings, clocks = self._context.settings.pull, self._context.clocks
         async with slots:
             sent_ms = clocks.monotonic_ms()
             pull.due_ms = sent_ms + settings.interval_ms
-            result = await self._answer(pull.query)
-        now_ms = clocks.monotonic_ms()
-        polled = PollResult(
-            result=result,
-            at_ms=clocks.now_ms(),
-            monotonic_ms=now_ms,
-            members_expected=self._members_expected(),
-            members_idle=self._members_expected(only_idle=True),
+            reading = await self._source.read(pull.policy, self.members)
+        pull.last_poll = PollResult(
+            reading=reading, at_ms=clocks.now_ms(), monotonic_ms=clocks.monotonic_ms()
         )
-        pull.last_poll, pull.values = polled, self._validate(pull, polled, now_ms)
+        pull.values = reading.validate(0, self.members)
         pull.due_ms = next_pull_ms(
             settings, pull.values, now_ms=sent_ms, random_permille=self._random_permille()
         )
-        self._update_clock_offset(polled)
-        await self._notify(pull, polled)
+        if reading.clock_offset_ms is not None:
+            self.clock_offset_ms = reading.clock_offset_ms
+        await self._notify(pull, reading)
 
-    def _members_expected(self, *, only_idle: bool = False) -> int:
-        warmup_ms = self._context.settings.labels.init_wait_ms
-        members = without_dead(self.members, self._context.down_indexes())
-        if only_idle:
-            indexes, unavailable = member_indexes(self.members), self._context.unavailable_since_ms
-            members = [
-                member
-                for member in members
-                if not member.is_ready and indexes[member.name] in unavailable
-            ]
-        return expected_reporters(
-            members, now_ms=self._context.clocks.now_ms(), warmup_ms=warmup_ms
-        )
-
-    def _validate(self, pull: PolicyPull, polled: PollResult, now_ms: int) -> PolicyValues:
-        context = ValidityContext(
-            now_ms=polled.at_ms,
-            # A result can arrive before the members have been read.
-            members_expected=polled.members_expected or self._members_expected(),
-            received_ago_ms=now_ms - polled.monotonic_ms,
-            received_ago_max_ms=received_ago_ms_max(self._context.settings.pull),
-            selector=pull.selector,
-            instance_label=label_name(self._context.settings.pull.instance_label),
-            members_idle=polled.members_idle,
-        )
-        return validate_result(pull.policy, polled.result, context)
-
-    def _update_clock_offset(self, polled: PollResult) -> None:
-        if isinstance(polled.result, QuerySucceeded):
-            times = [series.samples[-1].at_ms for series in polled.result.series]
-            if times:
-                self.clock_offset_ms = max(times) - polled.at_ms
-
-    async def _notify(self, pull: PolicyPull, polled: PollResult) -> None:
+    async def _notify(self, pull: PolicyPull, reading: LoadReading) -> None:
         values = pull.values
         if values is not None and isinstance(values.down, UnknownValue):
             pull.unknown_counts[values.down.label] += 1
@@ -321,9 +221,9 @@ class MetricPoller:
             await self._context.listeners.emit(
                 InputUnknown(policy=pull.policy.name, reason=unknown.label, words=unknown.message)
             )
-        for event, argument in _poll_events(polled.result, pull.policy):
+        for event, argument in _poll_events(reading):
             await self._call(pull, event, argument)
-        if isinstance(polled.result, QuerySucceeded) and not pull.is_ready:
+        if reading.error is None and not pull.is_ready:
             pull.is_ready = True
             await self._call(pull, "ready", None)
 
@@ -334,14 +234,11 @@ class MetricPoller:
                 await subscription.callback.call(*arguments)
 
 
-def _poll_events(result: QueryResult, policy: MetricPolicy) -> list[tuple[PollEvent, object]]:
-    if not isinstance(result, QuerySucceeded):
-        why = result.message if isinstance(result, QueryRejected) else str(result)
-        return [("error", why)]
-    events: list[tuple[PollEvent, object]] = [("warning", warning) for warning in result.warnings]
-    events.append(("instant", rows_of(result, policy.reduction).values))
-    events.append(("range", result.series))
-    return events
+def _poll_events(reading: LoadReading) -> list[tuple[PollEvent, object]]:
+    if reading.error is not None:
+        return [("error", reading.error)]
+    events: list[tuple[PollEvent, object]] = [("warning", warning) for warning in reading.warnings]
+    return [*events, ("instant", reading.totals), ("range", reading.series)]
 
 
 def policy_snapshots(poller: MetricPoller) -> tuple[PolicySnapshot, ...]:

@@ -63,6 +63,7 @@ class LeaderScaler:
         self._attempts, self._retry_s = 0, 0.0
         self._out_of_service_s: dict[str, float] = {}
         self._obstacles = Obstacles()
+        self._last_count: int | None = None
         self.reporter.forget_block()
 
     async def fence(self, status: ScalingStatus | None) -> bool:
@@ -70,6 +71,9 @@ class LeaderScaler:
 
         That count may be from a former leader that was paused, or be our own that timed out.
         """
+        if self._last_count is None and status is not None:
+            # A lower count often deletes the leader, so the next one must notice it.
+            self._last_count = status.workload_replicas
         if self._in_doubt_since_s is None or not follows_workload(self._context.settings):
             return True
         is_overdue = self._now_s() - self._in_doubt_since_s > FENCE_S_MAX
@@ -102,6 +106,8 @@ class LeaderScaler:
                 self._checked_s = self._now_s()
         if self._checked_s is None:
             due = replace(due, holds=(UNCHECKED, *due.holds))
+        if self._peers.hold:
+            due = replace(due, holds=(*due.holds, self._peers.hold))
         obstacles.holds = (*due.holds, *due.notes)
         if not obstacles.keeps_count:
             return due
@@ -121,6 +127,7 @@ class LeaderScaler:
             for member in now.members
             if not member.is_target
         }
+        self._note_count(now.status, view.replicas)
         count, has_scaled = self._wanted(now, view.replicas), False
         if count == view.replicas or now.status is None:
             self._attempts, self._retry_s, self._obstacles.busy = 0, 0.0, []
@@ -132,6 +139,14 @@ class LeaderScaler:
             self._retry_s = now_s + backoff_delay(self._attempts, RETRY_S_MIN, RETRY_S_MAX)
         self._report_block()
         return has_scaled
+
+    def _note_count(self, status: ScalingStatus | None, replicas: int) -> None:
+        """Report a count that no leader has lowered: none goes below the desired count."""
+        before, self._last_count = self._last_count, replicas
+        if status is None or before is None or self._obstacles.autoscalers:
+            return
+        if 0 < replicas < min(before, status.expect) and follows_workload(self._context.settings):
+            self.reporter.count_reset(before, replicas)
 
     def _wanted(self, now: Snapshot, replicas: int) -> int:
         status = now.status
@@ -181,6 +196,7 @@ class LeaderScaler:
             if count < view.replicas:
                 self._in_doubt_since_s = self._now_s()
             raise
+        self._last_count = count
         self.reporter.scaled(view.replicas, count)
         return True
 
@@ -190,14 +206,16 @@ class LeaderScaler:
         # A pod that was cut off from the store drops both labels at once, while requests still come.
         since_s = self._now_s() - PROXY_DELAY_S
         quiet = {name for name, at_s in self._out_of_service_s.items() if at_s <= since_s}
-        pages = await self._peers.poll()
-        if self._peers.fault or self._peers.absent:
+        pages = await self._peers.poll(self._snapshot().members)
+        if self._peers.hold:
             return False
-        departing = departing_members(view, status, *await self._workload.pods(), count=count)
+        members, pods = await self._workload.pods()
+        lost = self._context.lost_pods.among(members)
+        departing = departing_members(view, status, members, pods, count=count, lost=lost)
         if departing is None:
             return False
         empty = quiet.intersection(name for name, page in pages.items() if page.is_empty)
-        self._obstacles.busy = sorted(departing - empty)
+        self._obstacles.busy = sorted(departing - empty - lost)
         return not self._obstacles.busy
 
     def _report_block(self) -> None:

@@ -51,10 +51,9 @@ def find_block(
     if needed > maximum:
         message = f"The load needs more pods than the maximum of {maximum}."
         return ScalingBlock(BlockReason.AT_MAXIMUM, message)
-    if found.absent and replicas > max(needed, settings.limits.minimum):
-        return ScalingBlock(BlockReason.WAITING, f"{found.absent} The scale-down waits for that.")
     if now.is_held:
-        return ScalingBlock(BlockReason.WAITING, " ".join(found.holds) or now.why)
+        reasons = " ".join(found.holds) or now.why
+        return ScalingBlock(BlockReason.WAITING, f"{reasons} {found.absent}".strip())
     return _find_drain(found, now, status) if replicas > status.expect else None
 
 
@@ -93,4 +92,4 @@ def _find_drain(found: Obstacles, now: Snapshot, status: ScalingStatus) -> Scali
         )
         return ScalingBlock(BlockReason.DRAINING, message)
     message = f"The scale-down to {status.expect} waits for a pod that is down and may have state."
-    return ScalingBlock(BlockReason.WAITING, message)
+    return ScalingBlock(BlockReason.WAITING, f"{message} {found.absent}".strip())

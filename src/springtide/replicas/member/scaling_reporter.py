@@ -12,6 +12,7 @@ from springtide.replicas.member.decision_runner import STORE_S_MAX
 from springtide.replicas.member.scaled_workload import ScaledWorkload
 from springtide.replicas.model.scaling_events import (
     BLOCK_S,
+    RESET_REMEDY,
     BlockReason,
     ScalingBlock,
     ScalingEvent,
@@ -47,6 +48,13 @@ class ScalingReporter:
     def scaled(self, before: int, count: int) -> None:
         reason = ScalingReason.SCALED_UP if count > before else ScalingReason.SCALED_DOWN
         self._add(reason, f"Changed the count from {before} to {count}.")
+
+    def count_reset(self, before: int, count: int) -> None:
+        message = (
+            f"Something else lowered the count from {before} to {count}, which deletes pods that the "
+            f"load needs. {RESET_REMEDY}"
+        )
+        self._add(ScalingReason.COUNT_RESET, message)
 
     def blocked(self, block: ScalingBlock | None) -> None:
         """Take the current block, or None."""

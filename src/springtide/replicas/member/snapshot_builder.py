@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from springtide.replicas.engine.config import export_rules
+from springtide.replicas.engine.config import export_rules, needs_records
 from springtide.replicas.engine.export import (
     ExportedValues,
     ExportInput,
@@ -52,7 +52,7 @@ class SnapshotBuilder:
         runner = self._runner
         round_phase = None if status is None else phase(status, now_ms, knobs=settings.knobs)
         exported = exported_values(export_rules(settings), self._export_input())
-        recorded = floor(labels.protection.records)
+        recorded = floor(labels.protection.records) if needs_records(settings) else 0
         return Snapshot(
             name=context.identity.name,
             boot=context.boot,
@@ -132,7 +132,10 @@ class SnapshotBuilder:
         is_fresh = exported.status_age_ms <= context.settings.pull.status_max_age_ms
         if own is None or not is_fresh or watcher.outage_reason or not context.synced.is_set():
             return None
-        undrained = undrained_members(watcher.members)
+        lost = context.lost_pods.among(watcher.members)
+        undrained = undrained_members(watcher.members, lost)
+        if context.identity.name in lost:
+            own = 0
         if not self._coordinator.is_enabled:
             return max(own, recorded, *(member.index or 0 for member in undrained))
         limit = self._coordinator.floor_max(self._leader.status)

@@ -244,6 +244,7 @@ class StoreWatcher:
             now_ms=context.clocks.monotonic_ms(),
             # An observed application may have no ready check yet, and drain_all removes all labels.
             needs_labels=context.settings.knobs.mode is ControllerMode.ACTIVE,
+            needs_ready_pod=context.settings.leader_scales,
         )
         self._poller.members = self.members
         self._coordinator.on_members(self.members)

@@ -19,6 +19,8 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     - `is_pod_ready`, `deletion_cost`: known only for pods.
     - `follows_victims`: it drains when the leader names it, and not by its index.
     - `may_hold_state`: such a member has not yet ruled out state from before it started.
+    - `is_failing`: its application fails the sidecar's checks, and does not claim to have state.
+    - `is_server_down`: the kubelet finds a container unready that is not the sidecar.
     """
 
     id: int
@@ -39,6 +41,8 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     labels: dict[str, str] = {}
     follows_victims: bool = False
     may_hold_state: bool = False
+    is_failing: bool = False
+    is_server_down: bool = False
 
 
 class ProtectionRecord(msgspec.Struct, frozen=True, kw_only=True):

@@ -19,11 +19,10 @@ class TimeSeries(msgspec.Struct, frozen=True):
 
 
 class QuerySucceeded(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """A source that knows the members sets `missing`: empty, or why the total lacks some."""
+    """The series of a result, and Prometheus's warnings about it."""
 
     series: tuple[TimeSeries, ...]
     warnings: tuple[str, ...] = ()
-    missing: str | None = None
 
 
 class QueryRejected(msgspec.Struct, frozen=True, kw_only=True, tag=True):

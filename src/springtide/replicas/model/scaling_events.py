@@ -7,6 +7,10 @@ import msgspec
 
 BLOCK_S: Final = 60
 """A block is reported once it has lasted this long, and again at this interval while it lasts."""
+RESET_REMEDY: Final = (
+    "If Helm, Argo CD, Flux or kubectl applies a manifest with spec.replicas, run springtide "
+    "replicas inject on it again, and follow its steps."
+)
 
 
 class ScalingReason(StrEnum):
@@ -14,6 +18,7 @@ class ScalingReason(StrEnum):
     SCALED_UP = "ScaledUp"
     SCALED_DOWN = "ScaledDown"
     UNBLOCKED = "ScalingResumed"
+    COUNT_RESET = "CountReset"
 
 
 class BlockReason(StrEnum):
@@ -45,4 +50,6 @@ class ScalingEvent(msgspec.Struct, frozen=True):
 
     @property
     def is_warning(self) -> bool:
-        return isinstance(self.reason, BlockReason) and self.reason.is_fault
+        if isinstance(self.reason, BlockReason):
+            return self.reason.is_fault
+        return self.reason is ScalingReason.COUNT_RESET

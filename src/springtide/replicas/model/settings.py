@@ -42,7 +42,8 @@ class LabelSettings(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 class ReplicaSettings(msgspec.Struct, frozen=True, kw_only=True):
     """`built_in` policies get default aggregation and lookback; `custom` ones do not.
 
-    If `leader_scales`, the leading sidecar reads its peers' loads and sets the count itself.
+    If `leader_scales`, the leading sidecar reads its peers' loads and sets the count itself. A
+    member `has_only_requests` if the sidecar counts its state, which then cannot outlive its pod.
     """
 
     workload: WorkloadIdentity
@@ -60,3 +61,4 @@ class ReplicaSettings(msgspec.Struct, frozen=True, kw_only=True):
     is_coordinated: bool = False
     unavailable_timeout_ms: int = 600_000
     leader_scales: bool = False
+    has_only_requests: bool = False

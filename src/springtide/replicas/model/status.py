@@ -3,12 +3,20 @@
 import msgspec
 
 
+class LowLoad(msgspec.Struct, frozen=True, gc=False):
+    """The load has needed at most `replicas` since this time. Zero is before the window began."""
+
+    since_ms: int
+    replicas: int
+
+
 class ScalingStatus(msgspec.Struct, frozen=True, kw_only=True):
     """A round from `current` to `expect` replicas.
 
     Times are Unix milliseconds. `generation` increases with every decision. `victims` names the pods
     that a Deployment's scale-down removes. `workload_replicas` is the workload's `spec.replicas`
-    as the leader last saw it.
+    as the leader last saw it. `low_loads` is the running scale-down window, oldest first, from which
+    the next leader continues.
     """
 
     current: int
@@ -23,3 +31,4 @@ class ScalingStatus(msgspec.Struct, frozen=True, kw_only=True):
     written_ms: int = 0
     victims: tuple[str, ...] = ()
     workload_replicas: int | None = None
+    low_loads: tuple[LowLoad, ...] = ()

@@ -63,6 +63,7 @@ class MemberAnnotation(
     has_left: bool = False
     follows_victims: bool = False
     may_hold_state: bool = False
+    is_failing: bool = False
 
 
 class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
@@ -83,6 +84,7 @@ class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
     revision: str = ""
     is_scheduled: bool = False
     is_of_job: bool = False
+    is_server_down: bool = False
 
     @property
     def is_active(self) -> bool:
@@ -124,6 +126,7 @@ class _State(msgspec.Struct, frozen=True):
 class _Container(msgspec.Struct, frozen=True, rename="camel"):
     name: str = ""
     restart_count: int = 0
+    ready: bool = False
     state: _State = _State()
 
 
@@ -165,6 +168,10 @@ def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> Rep
         raise MalformedObjectError("metadata.name", "the pod has no name; give it one.")
     containers = [c for c in status.containers if container in ("", c.name)]
     containers += [c for c in status.init_containers if c.name == container]
+    is_running = not containers or any(c.state.running is not None for c in containers)
+    # Where no container is named, the member runs in the server.
+    others = [c for c in status.containers if c.name != container]
+    is_server_down = not all(c.ready for c in others) if container else not is_running
     labels = {key: metadata.labels.get(key, "") for key in (TARGET_LABEL, READY_LABEL)}
     return ReplicaPod(
         name=metadata.name,
@@ -173,7 +180,7 @@ def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> Rep
         ip=status.pod_ip,
         ordinal_label=metadata.labels.get(ORDINAL_LABEL, ""),
         restarts=sum(c.restart_count for c in containers),
-        is_running=not containers or any(c.state.running is not None for c in containers),
+        is_running=is_running,
         is_terminating=bool(metadata.deletion_timestamp),
         is_ready=any(condition == _READY for condition in status.conditions),
         deletion_cost=_cost(metadata.annotations.get(COST, "")),
@@ -182,6 +189,7 @@ def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> Rep
         revision=metadata.labels.get(_REVISION_LABEL, ""),
         is_scheduled=bool(decoded.spec.node_name),
         is_of_job=_Owner("Job") in metadata.owner_references,
+        is_server_down=is_server_down,
     )
 
 
@@ -228,6 +236,7 @@ def member_of(pod: ReplicaPod, indexing: PodIndexing) -> Member | None:
         is_ready=has_current_labels and pod.labels[READY_LABEL] == "1",
         is_stopping=member.is_stopping or pod.is_terminating,
         is_pod_ready=pod.is_ready,
+        is_server_down=pod.is_server_down,
         deletion_cost=pod.deletion_cost,
         is_alive=is_started and pod.is_running and not pod.is_terminating,
         address=member.address or pod.address_at(indexing.port),
@@ -249,6 +258,7 @@ def _annotated_member(pod: ReplicaPod, annotation: MemberAnnotation) -> Member:
         labels=annotation.labels,
         follows_victims=annotation.follows_victims,
         may_hold_state=annotation.may_hold_state,
+        is_failing=annotation.is_failing,
     )
 
 
@@ -305,5 +315,6 @@ def _annotation(pod: ReplicaPod, member: Member, *, has_left: bool) -> str:
         has_left=has_left,
         follows_victims=member.follows_victims,
         may_hold_state=member.may_hold_state,
+        is_failing=member.is_failing,
     )
     return msgspec.json.encode(annotation, order="deterministic").decode()

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from springtide.replicas.model.status import ScalingStatus
+from springtide.replicas.model.status import LowLoad, ScalingStatus
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.validation import to_object_error
 
@@ -45,6 +45,7 @@ class _Document(msgspec.Struct, frozen=True, kw_only=True):
     # Members reject a higher schema but ignore unknown fields, so these are optional in schema 2.
     victims: tuple[str, ...] | msgspec.UnsetType = msgspec.UNSET
     workload_replicas: int | msgspec.UnsetType = msgspec.UNSET
+    low_loads: tuple[LowLoad, ...] | msgspec.UnsetType = msgspec.UNSET
 
 
 def read_status(data: bytes) -> ScalingStatus:
@@ -96,6 +97,7 @@ def write_status(status: ScalingStatus, *, has_objects: bool = False) -> bytes:
             schema=SCHEMA,
             victims=status.victims or msgspec.UNSET,
             workload_replicas=status.workload_replicas or msgspec.UNSET,
+            low_loads=status.low_loads or msgspec.UNSET,
         )
     )
 
@@ -124,6 +126,7 @@ def _status(document: _Document) -> ScalingStatus:
         written_ms=_ms("written_at", document.written_at),
         victims=document.victims or (),
         workload_replicas=document.workload_replicas or None,
+        low_loads=document.low_loads or (),
     )
 
 

@@ -1,4 +1,4 @@
-"""The three laws of a served workload: on endpoints, on sessions and on surplus pods.
+"""The laws of a served workload: on endpoints, on sessions, on surplus pods and on endings.
 
 Only the desired count and its round are taken from the members. What they say about victims
 and state is not trusted.
@@ -150,12 +150,12 @@ class SurplusLaw:
 
     def check(self):
         workload = self._workload
-        is_doubtful = not workload.has_samples or workload.is_partitioned
+        is_doubtful = not workload.has_samples or _sick(workload.pods) or workload.is_partitioned
         if workload.replicas <= workload.plain_count or is_doubtful:
             self.restart()
             return
         if self._situation != workload.plain_count:
-            self._situation, self._left_s = workload.plain_count, self._limit_s()
+            self._situation, self._left_s = workload.plain_count, self.limit_s()
         if not any(map(_is_busy, workload.pods)):
             self._left_s -= 1
         assert self._left_s >= 0 or self.is_excused, (
@@ -177,7 +177,7 @@ class SurplusLaw:
         left = healthy - workload.owner.pods_at_risk()
         return snapshot.is_held and len(left) < min(len(healthy), workload.plain_count)
 
-    def _limit_s(self):
+    def limit_s(self):
         """The time that the manual states."""
         workload = self._workload
         settings, behavior = workload.settings, workload.timers.scale_down
@@ -192,6 +192,62 @@ class SurplusLaw:
         if not all(pod.is_healthy for pod in workload.pods) or workload.broken_revisions:
             limit_s += settings.unavailable_timeout_ms / 1000 + decision_s + step_s
         return limit_s
+
+
+class EndingLaw:
+    """Every scale-down ends, unless a live session holds it. A sick pod is no excuse.
+
+    A ready pod with a bad gauge may have a live session, so it may stay. So may a StatefulSet's pod
+    whose application may have state on its volume.
+    """
+
+    def __init__(self, workload):
+        self._workload = workload
+        self._replicas = self._waited_s = 0
+
+    def restart(self):
+        self._waited_s = 0
+
+    @property
+    def has_ended(self):
+        workload = self._workload
+        if workload.replicas <= self._justified() or workload.surplus_law.is_excused:
+            return True
+        # Prometheus's total must cover half of the members to be used at all.
+        unknown = sum(pod.load is None for pod in workload.active)
+        return workload.has_hpa and 2 * unknown > len(workload.running)
+
+    def check(self):
+        workload = self._workload
+        before, self._replicas = self._replicas, workload.replicas
+        if self._replicas != before or workload.is_partitioned or self.has_ended:
+            self.restart()
+        if not any(pod.sessions and not pod.is_endpoint for pod in workload.active):
+            self._waited_s += 1
+        timeout_s = workload.settings.unavailable_timeout_ms / 1000
+        limit_s = workload.load_s + timeout_s + workload.surplus_law.limit_s()
+        assert self._waited_s <= limit_s, f"the scale-down does not end\n{workload.describe()}"
+
+    def _justified(self):
+        workload, settings = self._workload, self._workload.settings
+        kept = [pod for pod in workload.active if pod.load is None and pod.is_loaded]
+        count = workload.plain_count + len(kept)
+        if workload.has_hpa:
+            # Prometheus's total has a stuck gauge in it, and lacks a deleted pod's bad one.
+            others = [pod for pod in workload.pods if pod not in kept]
+            count += sum(bool(pod.load) or pod.is_terminating for pod in _sick(others))
+        if workload.kind == "Deployment":
+            return count
+        if not (settings.leader_scales and settings.has_only_requests):
+            kept += _sick(workload.pods)
+        for pod in sorted(_sick(workload.pods), key=lambda pod: pod.index):
+            # A StatefulSet keeps a lower pod, even if it serves nobody.
+            count += pod.index <= count and not pod.is_healthy
+        return max([count, *(pod.index for pod in kept)])
+
+
+def _sick(pods):
+    return [pod for pod in pods if pod.gauge is not None]
 
 
 def _lag_s(workload):

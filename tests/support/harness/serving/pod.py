@@ -32,7 +32,10 @@ RECONNECT_S: Final = 30
 
 
 class ServerPod:
-    """`sessions` has the times at which the open sessions end."""
+    """`sessions` has the times at which the open sessions end.
+
+    `gauge` is what the server shows if that is not its sessions: a number, or NaN for no answer.
+    """
 
     def __init__(self, workload, name, *, revision, index=None):
         self.name, self.revision, self.index = name, revision, index
@@ -44,6 +47,8 @@ class ServerPod:
         self.api_cut_until_s = self.peers_cut_until_s = -math.inf
         self.skew_s = workload.rng.choice(workload.skews_s) if workload.skews_s else 0
         self.sessions = []
+        self.gauge = None
+        self.is_unready_on_purpose = False
         self.is_terminating = False
         self.hook_delay_s = 0
         self.is_ready = False
@@ -54,6 +59,7 @@ class ServerPod:
         self._hook = None
         self._prestop = None
         self._restarts = 0
+        self._was_loaded = False
         self._has_passed_probe = False
         labels = {"app": "chat"}
         if index is None:
@@ -72,6 +78,12 @@ class ServerPod:
     @property
     def is_loaded(self):
         return self._workload.now_s >= self.loaded_s
+
+    @property
+    def load(self):
+        """What the sidecar reads, or None."""
+        load = len(self.sessions) if self.gauge is None else self.gauge
+        return None if math.isnan(load) or not self._workload.has_samples else load
 
     @property
     def is_healthy(self):
@@ -121,9 +133,12 @@ class ServerPod:
             await self.controller.start()
         if self.controller is not None:
             await self._do_sidecar_work()
-        if self.is_ready != (self.is_loaded and self._has_passed_probe):
-            self.is_ready = not self.is_ready
+        is_ready = self.is_loaded and self._has_passed_probe and not self.is_unready_on_purpose
+        if self.is_ready != is_ready:
+            self.is_ready = is_ready
             self.has_been_ready = True
+            self._report_status()
+        if self._was_loaded != self.is_loaded and self._restarts:
             self._report_status()
         return True
 
@@ -133,7 +148,12 @@ class ServerPod:
             controller.set_available(is_available=self.is_loaded)
         if not controller.snapshot().is_starting:
             self._has_passed_probe = True
-            is_busy = self.sessions or controller.is_target() or controller.is_ready()
+            is_busy = (
+                self.sessions
+                or self.gauge is not None
+                or controller.is_target()
+                or controller.is_ready()
+            )
             if self.has_store and not is_busy:
                 await controller.declare_recovered(holds_state=False)
 
@@ -145,6 +165,8 @@ class ServerPod:
 
     async def fail_liveness_probe(self, *, for_s):
         """The kubelet runs the hook of the hung server's container, and then restarts it."""
+        if self.gauge is not None:
+            self.gauge, self.loaded_s = None, 0
         self.crash_server(for_s=for_s)
         if self.controller is not None and not self.is_terminating:
             await self._run_hook()
@@ -161,7 +183,12 @@ class ServerPod:
         self.sessions = []
         self.loaded_s = max(self.loaded_s, self._workload.now_s + for_s)
 
-    async def kill_sidecar(self):
+    def hang_server(self, *, gauge=math.nan):
+        """Its health check fails for good, and its clients give up. A dead engine keeps a gauge."""
+        self.crash_server(for_s=math.inf)
+        self.gauge = gauge
+
+    async def kill_sidecar(self, *, for_s=RESTART_S):
         controller, self.controller = self.controller, None
         if controller is None:
             return
@@ -172,7 +199,7 @@ class ServerPod:
         self._report_status()
         self._restarts += 1
         self.sidecar_killed_s = self._workload.now_s
-        self._starts_s = self._workload.now_s + RESTART_S
+        self._starts_s = self._workload.now_s + for_s
 
     async def close(self):
         if self._prestop is not None:
@@ -190,6 +217,7 @@ class ServerPod:
             kind=workload.kind,
             selector="app=chat",
             ordinals_start=0,
+            container="springtide",
         )
         network = PodNetwork(workload, self)
         cluster = KubeCluster(network, waiting=InformerTiming(clock=clock, rng=rng))
@@ -206,16 +234,23 @@ class ServerPod:
             drawn_permille=lambda: 500,
         )
         controller.set_ready_check(lambda: self.is_loaded)
-        controller.set_stateful_check(self._has_state)
+        controller.set_stateful_check(self._check_state)
         controller.peers.is_idle = lambda: not self._has_state()
-        controller.peers.own_load = lambda: len(self.sessions) if workload.has_samples else None
+        controller.peers.own_load = lambda: self.load
         if workload.settings.leader_scales:
             client = WorkloadClient(network, cluster, store, config, calendar)
             controller.connect_scaler(client, self._read_peer)
         return controller
 
     def _has_state(self):
-        return self._workload.checks_state and bool(self.sessions)
+        return self._workload.checks_state and (bool(self.sessions) or self.gauge is not None)
+
+    def _check_state(self):
+        """An application with a check of its own reports only the sessions that it really has."""
+        is_hung = self.gauge is not None and not self.is_loaded
+        if is_hung and not self._workload.settings.has_only_requests:
+            raise TimeoutError
+        return self._has_state()
 
     async def _read_peer(self, address):
         peer = next((pod for pod in self._workload.running if pod.name == address), None)
@@ -230,8 +265,12 @@ class ServerPod:
         status = {
             "phase": "Running",
             "conditions": [{"type": "Ready", "status": str(self.is_ready)}],
-            "containerStatuses": [{"restartCount": self._restarts, "state": state}],
+            "containerStatuses": [
+                {"name": "server", "ready": self.is_loaded, "state": {"running": {}}},
+                {"name": "springtide", "restartCount": self._restarts, "state": state},
+            ],
         }
+        self._was_loaded = self.is_loaded
         self._patch({"status": status})
 
     def _patch(self, patch):

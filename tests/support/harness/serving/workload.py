@@ -16,12 +16,14 @@ from tests.support.fakes.object_store import ObjectStore
 from tests.support.harness.members import ROOMS, SETTINGS, LoopWallClock
 from tests.support.harness.serving.controllers import DeploymentController, StatefulSetController
 from tests.support.harness.serving.hpa import Hpa
-from tests.support.harness.serving.laws import EndpointLaw, SessionLaw, SurplusLaw
+from tests.support.harness.serving.laws import EndingLaw, EndpointLaw, SessionLaw, SurplusLaw
 from tests.support.harness.serving.pod import NAMESPACE, ServerPod
 from tests.support.harness.serving.timers import SHORT
 
 HPAS: Final = ("autoscaling", "horizontalpodautoscalers")
 SESSIONS_PER_POD: Final = 4
+RESET_S: Final = 45
+"""How often a GitOps tool applies a manifest with `replicas: 1`."""
 
 
 def _settings(kind, timed):
@@ -72,6 +74,8 @@ class ServedWorkload:
         self.law = EndpointLaw(self)
         self.session_law = SessionLaw(self)
         self.surplus_law = SurplusLaw(self)
+        self.ending_law = EndingLaw(self)
+        self.resets_until_s = 0
         self._routed_s = {}
         self._hpa = Hpa(self)
         self._resource = ("apps", f"{kind.lower()}s")
@@ -165,6 +169,8 @@ class ServedWorkload:
             self.pods = [pod for pod in self.pods if await pod.tick()]
             if self.has_hpa:
                 self._hpa.tick()
+            if self.now_s < self.resets_until_s and self.now_s % RESET_S == 0:
+                self.scale(1)
             self.owner.sync()
             self._schedule()
             self._report_status()
@@ -173,6 +179,7 @@ class ServedWorkload:
             self.session_law.check()
             self.law.check()
             self.surplus_law.check()
+            self.ending_law.check()
 
     async def until(self, condition, *, timeout_s=300):
         for _ in range(timeout_s):
@@ -189,7 +196,7 @@ class ServedWorkload:
         lines = [f"at {self.now_s} s: {self.replicas} replicas, demand {self.demand}"]
         for pod in self.pods:
             state = f"gpu={pod.has_gpu} healthy={pod.is_healthy} deleted={pod.is_terminating}"
-            state += f" sessions={len(pod.sessions)} cost={pod.cost}"
+            state += f" sessions={len(pod.sessions)} gauge={pod.gauge} cost={pod.cost}"
             lines.append(f"{pod.name} {state} {pod.metadata['labels']}")
         if self.leader is not None:
             lines += [str(self.snapshot().status), self.snapshot().why]
@@ -197,8 +204,8 @@ class ServedWorkload:
 
     async def answer(self, text):
         """Respond as Prometheus does: with the total and its coverage, or with each pod's load."""
-        loads = {pod.name: len(pod.sessions) for pod in self.running}
-        if not self.has_samples:
+        loads = {pod.name: pod.load for pod in self.running if pod.load is not None}
+        if not loads:
             rows = []
         elif "hpa_q" in text:
             totals = {"v": sum(loads.values()), "n": len(loads), "age": 1}

@@ -23,6 +23,7 @@ from springtide.replicas.engine.providers import (
     ProviderReturned,
 )
 from springtide.replicas.engine.round_messages import (
+    LeadershipStarted,
     NotWritten,
     PutStatus,
     ReadStatus,
@@ -42,7 +43,7 @@ from springtide.replicas.engine.validity import (
 from springtide.replicas.model.behavior import LEGACY
 from springtide.replicas.model.limits import ReplicaLimits
 from springtide.replicas.model.policy import MetricPolicy
-from springtide.replicas.model.status import ScalingStatus
+from springtide.replicas.model.status import LowLoad, ScalingStatus
 
 ROOMS = MetricPolicy(name="rooms", up_per_replica=100, down_per_replica=100)
 CPU = MetricPolicy(name="cpu", up_per_replica=100, down_per_replica=100)
@@ -75,19 +76,22 @@ def due(at_s: int, *, floor: int = 0, **values: PolicyValue | int) -> Evaluation
 def after(
     *events: Event, config: DecisionConfig = CONFIG, state: DecisionState = INITIAL
 ) -> tuple[DecisionState, tuple[Command, ...]]:
-    """Return the state after events, and what the last one led to."""
+    """Return the state after events, and what the last one led to. Writes succeed in between."""
     commands: tuple[Command, ...] = ()
     for event in events:
+        writing = state.rounds.writing
+        if writing is not None and isinstance(event, EvaluationDue):
+            state, _ = step(config, state, Written(revision=state.rounds.revision, cause="put"))
         state, commands = step(config, state, event)
     return state, commands
 
 
 def writes(commands: tuple[Command, ...]) -> list[tuple[int, int]]:
-    """Return what is to be written, as replicas and generation."""
+    """Return the new counts with their generations, and not the writes of a running window."""
     return [
         (command.status.expect, command.status.generation)
         for command in commands
-        if isinstance(command, PutStatus)
+        if isinstance(command, PutStatus) and not command.status.low_loads
     ]
 
 
@@ -158,15 +162,53 @@ def test_first_status_has_the_observed_count_and_starts_the_window() -> None:
     assert writes(after(*first, *more, due(80, rooms=200))[1]) == [(2, 21)]
 
 
-def test_after_a_lost_write_a_whole_window_passes() -> None:
-    dues = [due(at_s, rooms=400) for at_s in (20, 40, 60, 80)]
-    other_write = StatusSeen(status=TEN, revision=6, now_ms=80_000, cause="read")
-    lost: tuple[Event, ...] = (STATUS_SEEN, *dues, NotWritten(cause="put"))
-    again = [due(at_s, rooms=400) for at_s in (100, 120, 140)]
+def test_a_lost_write_does_not_restart_the_window() -> None:
+    state, _ = after(STATUS_SEEN, *[due(at_s, rooms=400) for at_s in (20, 40, 60, 80)])
+    reread = StatusSeen(status=state.rounds.status, revision=6, now_ms=80_000, cause="read")
+    lost = NotWritten(cause="put")
 
-    assert after(*lost)[1] == (ReadStatus(),)
-    assert writes(after(*lost, other_write, *again)[1]) == []
-    assert writes(after(*lost, other_write, *again, due(160, rooms=400))[1]) == [(4, 8)]
+    assert after(lost, state=state)[1] == (ReadStatus(),)
+    assert writes(after(lost, reread, due(100, rooms=400), state=state)[1]) == [(4, 8)]
+
+
+def test_a_rise_whose_write_was_lost_still_restarts_the_window() -> None:
+    state, _ = after(STATUS_SEEN, due(20, rooms=400), due(40, rooms=400), due(60, rooms=1000))
+    reread = StatusSeen(status=state.rounds.status, revision=6, now_ms=60_000, cause="read")
+    lost = (NotWritten(cause="put"), reread, due(80, rooms=400), due(100, rooms=400))
+
+    assert writes(after(*lost, state=state)[1]) == []
+    assert writes(after(*lost, due(120, rooms=400), state=state)[1]) == [(4, 8)]
+
+
+def test_a_new_leader_continues_the_window_of_each_fall() -> None:
+    falls = (due(20, rooms=1000), due(40, rooms=700), due(50, rooms=400), due(55, rooms=400))
+    stored = after(STATUS_SEEN, *falls)[0].rounds.status
+    events = [
+        LeadershipStarted(cause="lock"),
+        StatusSeen(status=stored, revision=6, now_ms=60_000, cause="read"),
+    ]
+    counts = []
+    for at_s in (70, 79, 80, 99, 100):
+        # Its monotonic clock has another origin.
+        events.append(replace(due(at_s, rooms=400), monotonic_ms=(5000 + at_s) * 1000))
+        counts.append(after(*events)[1][0].replicas)
+
+    assert stored.low_loads == (LowLoad(20_000, 7), LowLoad(40_000, 4))
+    assert counts == [10, 10, 7, 7, 4]
+
+
+def test_a_new_leader_waits_a_whole_window_if_the_status_has_none() -> None:
+    begun = (LeadershipStarted(cause="lock"), STATUS_SEEN, due(20, rooms=400), due(79, rooms=400))
+
+    assert writes(after(*begun)[1]) == []
+    assert writes(after(*begun, due(80, rooms=400))[1]) == [(4, 8)]
+
+
+def test_a_steady_load_writes_no_status_also_while_a_window_runs() -> None:
+    for rooms in (1000, 400):
+        _, commands = after(STATUS_SEEN, due(20, rooms=rooms), due(40, rooms=rooms))
+
+        assert [type(command) for command in commands] == [Evaluated]
 
 
 def test_providers_are_called_before_the_decision() -> None:

@@ -84,10 +84,10 @@ def test_scale_down_waits_for_the_window_of_its_policy() -> None:
     assert [result.suggestion.down for result in results] == [10, 10, 10, 6, 6, 4]
 
 
-def test_unknown_reading_suggests_nothing_and_blocks_a_whole_window() -> None:
+def test_unknown_reading_suggests_nothing_and_keeps_the_window() -> None:
     results = evaluate_all(DOWN_MINUTE, [4, None, 4, 4, 4])
 
-    assert [result.suggestion.down for result in results] == [10, None, 10, 10, 4]
+    assert [result.suggestion.down for result in results] == [10, None, 10, 4, 4]
 
 
 def test_limited_suggestion_is_reported_with_its_policy() -> None:

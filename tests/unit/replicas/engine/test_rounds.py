@@ -16,6 +16,7 @@ from springtide.replicas.engine.round_messages import (
     ReadStatus,
     ReportProblem,
     Rescheduled,
+    ResumeWindows,
     StatusSeen,
     Written,
 )
@@ -174,16 +175,16 @@ def test_write_conflict_causes_a_read_instead_of_a_retry() -> None:
 
     assert commands == (ReadStatus(),)
     assert meanwhile == ()
-    assert primed == (PrimeWindows(10),)
+    assert primed == (ResumeWindows(),)
     assert state.revision == 6
 
 
-def test_new_leader_reads_the_status_and_resets_its_windows() -> None:
+def test_new_leader_reads_the_status_and_resumes_its_windows() -> None:
     begun = (seen(TWELVE), LeadershipStarted(cause="lock"))
 
     assert after(*begun)[1] == (ReadStatus(),)
     assert after(*begun, decided(10, 1000))[1] == ()
-    assert after(*begun, seen(TO_TEN, 6))[1] == (PrimeWindows(10),)
+    assert after(*begun, seen(TO_TEN, 6))[1] == (ResumeWindows(),)
     assert after(*begun, seen(None, 0))[1] == (PrimeWindows(12),)
 
 

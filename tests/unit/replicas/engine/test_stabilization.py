@@ -53,7 +53,7 @@ ROWS = {
     "single spike": (4, [NO_CHANGE, up(9), NO_CHANGE, NO_CHANGE], [4, 4, 4, 4]),
     "lasting rise": (4, [up(9), up(8), up(10), up(10), up(10)], [4, 4, 8, 8, 10]),
     "lasting drop": (10, [down(4)] * 4, [10, 10, 4, 4]),
-    "interrupted drop": (10, [down(4), NO_CHANGE, *[down(4)] * 3], [10, 10, 10, 10, 4]),
+    "interrupted drop": (10, [down(4), down(10), *[down(4)] * 3], [10, 10, 10, 10, 4]),
     "single dip": (10, [down(4), *[down(10)] * 4], [10] * 5),
     "drop for exactly one window": (10, [down(4), down(4), down(4)], [10, 10, 4]),
 }
@@ -85,12 +85,21 @@ def test_old_recommendations_do_not_cause_a_scale_up(age_s: int, replicas: int) 
     assert stabilize(windows, 14, now_ms=now_ms, expect=17).replicas == replicas
 
 
-def test_unknown_blocks_scale_down_for_a_whole_window() -> None:
-    unknown = ReplicaSuggestion(None, None)
+UNKNOWN = ReplicaSuggestion(None, None)
+GAPS = {
+    "a gap restarts nothing": ([down(4), UNKNOWN, down(4)], [10, 10, 4]),
+    "no step is taken in a gap": ([down(4), down(4), UNKNOWN, down(4)], [10, 10, 10, 4]),
+    "the known part contradicts": ([down(4), up(7), *[down(4)] * 3], [10, 10, 7, 7, 4]),
+    "a gap of a whole window restarts it": (
+        [down(4), *[UNKNOWN] * 3, *[down(4)] * 3],
+        [10, 10, 10, 10, 10, 10, 4],
+    ),
+}
 
-    replicas = evaluate_all(10, [down(4), unknown, *[down(4)] * 3], MINUTE, NO_LIMITS)
 
-    assert replicas == [10, 10, 10, 10, 4]
+@pytest.mark.parametrize(("suggestions", "expected"), GAPS.values(), ids=GAPS)
+def test_unknown_load_keeps_the_count_and_the_window(suggestions, expected) -> None:
+    assert evaluate_all(10, suggestions, MINUTE, NO_LIMITS) == expected
 
 
 def test_each_evaluation_scales_down_by_one_step() -> None:

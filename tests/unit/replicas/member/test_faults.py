@@ -77,7 +77,7 @@ async def test_prometheus_outage_changes_nothing_and_is_retried_soon(
         queries = group.load.query_count - before
         during = status_of(group)
         group.load.result_override = None
-        waited_s = await seconds_until(lambda: status_of(group) != during)
+        waited_s = await seconds_until(lambda: status_of(group).expect != during.expect)
 
         assert during is not None
         assert during.expect == 4
@@ -328,7 +328,7 @@ async def test_store_outage_changes_no_label_or_count() -> None:
         status = status_of(group)
         assert status is not None
         assert status.expect == 4
-        waited_s = await seconds_until(lambda: status_of(group) != status)
+        waited_s = await seconds_until(lambda: status_of(group).expect != status.expect)
 
         assert soon == [4] * 4
         assert labels == [(True, True)] * 4

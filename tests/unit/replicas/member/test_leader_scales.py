@@ -5,8 +5,9 @@ import math
 import pytest
 
 from springtide.replicas.model.limits import ReplicaLimits
+from springtide.replicas.wire.pods import COST
 from tests.support.fakes.kube_api import ApiReply
-from tests.support.harness.serving.pod import NAMESPACE
+from tests.support.harness.serving.pod import NAMESPACE, PODS
 from tests.support.harness.serving.timers import LEADER_SHORT
 from tests.support.harness.serving.workload import HPAS, SESSIONS_PER_POD, served
 
@@ -18,8 +19,8 @@ LABELS = {"hpa_scaling_target": "1", "hpa_scaling_ready": "1"}
 WINDOW_S = 20
 
 
-def scaled(kind, replicas, **options):
-    return served(kind, replicas, timers=LEADER_SHORT, **options)
+def scaled(kind, replicas, *, timers=LEADER_SHORT, **options):
+    return served(kind, replicas, timers=timers, **options)
 
 
 def end_all_sessions(workload):
@@ -103,7 +104,7 @@ async def test_an_empty_pod_goes_while_another_drains_and_that_is_no_fault():
 
 @KINDS
 async def test_a_silent_peer_blocks_a_scale_down_until_it_answers(kind):
-    async with scaled(kind, 3) as workload:
+    async with scaled(kind, 3, unavailable_timeout_ms=600_000) as workload:
         silent = follower(workload)
         silent.peers_cut_until_s = workload.now_s + 150
         end_all_sessions(workload)
@@ -114,7 +115,7 @@ async def test_a_silent_peer_blocks_a_scale_down_until_it_answers(kind):
         (event,) = workload.events("LoadUnknown")
         assert f"cannot reach {silent.name} (no response within 3 s)" in event["message"]
         assert (event["count"], event["involvedObject"]["kind"]) == (2, kind)
-        await workload.until(lambda: workload.replicas == 1, timeout_s=WINDOW_S + 20)
+        await workload.until(lambda: workload.replicas == 1, timeout_s=20)
         assert len(workload.events("ScalingResumed")) == 1
 
 
@@ -321,6 +322,39 @@ async def test_a_count_that_is_lowered_by_hand_under_load_is_restored(kind):
         workload.scale(2)
 
         await workload.until(lambda: workload.replicas == 4, timeout_s=15)
+
+
+@KINDS
+async def test_each_reset_of_the_count_is_reported_also_by_the_next_leader(kind):
+    async with scaled(kind, 4) as workload:
+        for _ in range(2):
+            workload.leader.delete()
+            workload.scale(1)
+            await workload.run(90)
+
+        events = workload.events("CountReset")
+        assert sum(event["count"] for event in events) == 2
+        assert warnings(workload) == {"CountReset"}
+        assert events[0]["message"].startswith("Something else lowered the count from 4 to 1,")
+
+
+async def test_work_that_a_reset_cuts_off_does_not_freeze_the_scale_down():
+    async with scaled("Deployment", 3, timers=LEADER_SHORT._replace(grace_s=10)) as workload:
+        allow = refuse_scale_writes(workload, 409)
+        for pod in workload.pods:
+            pod.sessions = [math.inf] * SESSIONS_PER_POD
+        staying = workload.leader
+        workload.objects.merge(
+            PODS, NAMESPACE, staying.name, {"metadata": {"annotations": {COST: "2000"}}}
+        )
+        workload.scale(1)
+        await workload.until(lambda: workload.has_lost_state)
+        allow()
+        await workload.until(lambda: workload.has_settled_at(3))
+
+        end_all_sessions(workload)
+
+        await workload.until(lambda: workload.replicas == 1, timeout_s=WINDOW_S + 20)
 
 
 @KINDS

@@ -51,7 +51,12 @@ def annotated_pod(member: Member = MEMBER, *, has_left: bool = False, **status: 
 def containers(**restarts: int) -> dict[str, Any]:
     """Return the status of containers that run."""
     statuses = [
-        {"name": name, "restartCount": count, "state": {"running": {"startedAt": "x"}}}
+        {
+            "name": name,
+            "restartCount": count,
+            "ready": True,
+            "state": {"running": {"startedAt": "x"}},
+        }
         for name, count in restarts.items()
     ]
     return {"containerStatuses": statuses}

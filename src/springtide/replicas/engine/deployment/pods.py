@@ -1,6 +1,6 @@
 """A Deployment's pods, joined with what their members say."""
 
-from collections.abc import Iterable
+from collections.abc import Container, Iterable
 
 import msgspec
 from msgspec.structs import replace
@@ -49,16 +49,24 @@ def ranked_pods(members: tuple[Member, ...]) -> tuple[DeploymentPod, ...]:
 
 
 def counted_pods(
-    members: Iterable[Member], pods: Iterable[WorkloadPod]
+    members: Iterable[Member], pods: Iterable[WorkloadPod], lost: Container[str] = ()
 ) -> tuple[DeploymentPod, ...]:
-    """Return all pods that are not terminating. A store that lists no `pods` has only members."""
+    """Return all pods that are not terminating. A store that lists no `pods` has only members.
+
+    A `lost` pod counts as drained, whatever its labels still say.
+    """
     counted = {}
     for member in members:
-        if member.is_alive or not member.is_stopping:
+        if member.is_stopping and not member.is_alive:
+            continue
+        pod = _member_pod(member, member.index or 0)
+        if member.name in lost:
+            counted[member.name] = replace(pod, is_target=False, is_ready=False)
+        else:
             # The application keeps its sessions while its sidecar is down, or before it has one.
             has_registered = member.is_alive and member.started_ms > 0
             counted[member.name] = replace(
-                _member_pod(member, member.index or 0),
+                pod,
                 may_hold_state=member.may_hold_state or not has_registered,
             )
     for pod in pods:

@@ -96,7 +96,13 @@ def read_replicas(value: object, *, origin: Origin) -> ReplicaSettings:
         ),
         is_coordinated=_is_coordinated(document, origin),
         leader_scales=document.scaler == "leader",
+        has_only_requests=_has_only_requests(document),
     )
+
+
+def _has_only_requests(document: ReplicasDocument) -> bool:
+    is_counted = document.application.requests is not None or document.scaler == "leader"
+    return is_counted and not document.application.stateful
 
 
 def read_document(value: object, *, origin: Origin) -> ReplicasDocument:
