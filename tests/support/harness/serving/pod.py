@@ -174,7 +174,7 @@ class ServerPod:
     async def _run_hook(self):
         if self.hook_delay_s:
             await asyncio.sleep(self.hook_delay_s)
-        await self._hook.run(self._workload.timers.grace_s, wants_exit=True)
+        await self._hook.run(self._workload.timers.grace_s)
 
     async def _read(self):
         return msgspec.convert(self._workload.objects.read(PODS, NAMESPACE, self.name), SidecarPod)
