@@ -274,14 +274,14 @@ VERDICTS = st.integers(1, 30) | st.just(UnknownValue(UnknownReason.STALE, "It is
 @pytest.mark.exhaustive
 @settings(max_examples=examples(200))
 @given(st.lists(st.tuples(VERDICTS, VERDICTS, st.integers(1, 90_000)), max_size=25))
-def test_no_scale_down_within_a_window_of_an_unknown_value(
+def test_no_scale_down_on_an_unknown_value_or_below_a_known_one_of_the_window(
     samples: list[tuple[int | UnknownValue, int | UnknownValue, int]],
 ) -> None:
     first = ScalingStatus(current=9, expect=9, start_ms=0, end_ms=0, scaling_ms=0, generation=1)
     state = DecisionState(windows=StabilizationWindows(up_ms=0, down_ms=WINDOW_MS))
     event = StatusSeen(status=first, revision=1, now_ms=0, cause="watch")
     state, _ = decision_step(DECISION_CONFIG, state, event)
-    now_ms, expect, unknown_ms, revision = 0, 9, -WINDOW_MS, 1
+    now_ms, expect, known, revision = 0, 9, {}, 1
 
     for a, b, gap_ms in samples:
         now_ms += gap_ms
@@ -290,15 +290,18 @@ def test_no_scale_down_within_a_window_of_an_unknown_value(
             values=values, observed=9, now_ms=now_ms, monotonic_ms=now_ms, cause="pull"
         )
         state, commands = decision_step(DECISION_CONFIG, state, due)
-        if isinstance(a, UnknownValue) or isinstance(b, UnknownValue):
-            unknown_ms = now_ms
+        is_known = isinstance(a, int) and isinstance(b, int)
+        if isinstance(a, int):
+            known[now_ms] = min(expect, max(a, b) if is_known else a)
         for put in [command for command in commands if isinstance(command, PutStatus)]:
             revision += 1
             state, _ = decision_step(
                 DECISION_CONFIG, state, Written(revision=revision, cause="put")
             )
             if put.status.expect < expect:
-                assert now_ms - unknown_ms >= WINDOW_MS
+                recent = [need for at_ms, need in known.items() if at_ms > now_ms - WINDOW_MS]
+                assert is_known
+                assert put.status.expect >= max(recent)
             expect = put.status.expect
 
 

@@ -101,6 +101,23 @@ def test_only_the_current_block_of_the_workload_counts(events, counts):
     assert cluster.counts() == counts
 
 
+@pytest.mark.parametrize(
+    ("ages_s", "findings"), [([60], 0), ([60, 2400], 1), ([1900, 2400], 0)], ids=str
+)
+def test_count_that_keeps_being_reset_is_a_finding(ages_s, findings):
+    cluster = ScaledCluster()
+    for age_s in ages_s:
+        cluster.record("CountReset", age_s)
+    cluster.record("ScaledUp")
+
+    report = cluster.report()
+
+    assert len(report.findings) == findings
+    for finding in report.findings:
+        assert "lowered its count 2 times" in finding.message
+        assert "spec.replicas" in finding.remedy
+
+
 def test_unchanged_service_is_one_finding_until_it_is_changed():
     cluster = ScaledCluster()
     cluster.record("ServiceUnchanged")

@@ -67,7 +67,11 @@ class MemberAnnotation(
 
 
 class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
-    """The relevant fields of a pod; `is_running` is the reported container state."""
+    """The relevant fields of a pod; `is_running` is the reported container state.
+
+    `workload` names the Deployment or StatefulSet that owns it. It is empty for a Job's pod, and None
+    if the owner is of another kind, or there is none.
+    """
 
     name: str
     uid: str
@@ -83,7 +87,7 @@ class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
     annotation: str = ""
     revision: str = ""
     is_scheduled: bool = False
-    is_of_job: bool = False
+    workload: str | None = None
     is_server_down: bool = False
 
     @property
@@ -108,6 +112,7 @@ class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
 
 class _Owner(msgspec.Struct, frozen=True):
     kind: str = ""
+    name: str = ""
 
 
 class _Metadata(msgspec.Struct, frozen=True, rename="camel"):
@@ -188,16 +193,34 @@ def decode_replica_pod(data: bytes | msgspec.Raw, *, container: str = "") -> Rep
         annotation=metadata.annotations.get(ANNOTATION, ""),
         revision=metadata.labels.get(_REVISION_LABEL, ""),
         is_scheduled=bool(decoded.spec.node_name),
-        is_of_job=_Owner("Job") in metadata.owner_references,
+        workload=_owning_workload(metadata),
         is_server_down=is_server_down,
     )
 
 
+def _owning_workload(metadata: _Metadata) -> str | None:
+    for owner in metadata.owner_references:
+        match owner.kind:
+            case "Job":
+                return ""
+            case "StatefulSet":
+                return owner.name
+            case "ReplicaSet" if _REVISION_LABEL in metadata.labels:
+                # A Deployment appends the template's hash to its own name.
+                return owner.name.rpartition("-")[0]
+    return None
+
+
+def _has_other_owner(pod: ReplicaPod, indexing: PodIndexing) -> bool:
+    return pod.workload is not None and pod.workload != indexing.target
+
+
 def workload_pod(pod: ReplicaPod, indexing: PodIndexing) -> WorkloadPod | None:
     """Return the pod if the workload's controller counts it."""
-    # The selector may also match the members of other workloads, and a chart's Jobs.
-    annotation = pod.member_annotation
-    is_foreign = pod.is_of_job if annotation is None else annotation.target != indexing.target
+    # The selector may also match the pods of other workloads, such as a canary or a chart's Jobs.
+    is_foreign = _has_other_owner(pod, indexing)
+    if annotation := pod.member_annotation:
+        is_foreign = annotation.target != indexing.target
     if not pod.is_active or is_foreign:
         return None
     if pod.is_ready:
@@ -219,7 +242,7 @@ def member_of(pod: ReplicaPod, indexing: PodIndexing) -> Member | None:
         annotation is not None and annotation.has_left and is_of_this_run
     ):
         return None
-    if annotation is None and (pod.phase != _RUNNING or pod.is_of_job):
+    if annotation is None and (pod.phase != _RUNNING or _has_other_owner(pod, indexing)):
         return None
     # The annotation proves that the process runs, even if the pod phase lags.
     is_started = pod.phase == _RUNNING or (pod.phase == _PENDING and is_of_this_run)

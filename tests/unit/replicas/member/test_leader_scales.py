@@ -370,13 +370,19 @@ async def test_the_pods_of_another_autoscaler_serve_above_the_maximum(kind):
 
 
 @KINDS
-async def test_a_job_with_the_same_labels_does_not_block_a_scale_down(kind):
+@pytest.mark.parametrize(
+    "owner",
+    [
+        {"kind": "Job", "name": "chat"},
+        {"kind": "ReplicaSet", "name": "chat-canary-5d9f"},
+        {"kind": "StatefulSet", "name": "chat-cache"},
+    ],
+    ids=lambda owner: owner["kind"],
+)
+async def test_another_workload_with_the_same_labels_does_not_block_a_scale_down(kind, owner):
     async with scaled(kind, 2) as workload:
-        metadata = {
-            "name": "backup",
-            "labels": {"app": "chat"},
-            "ownerReferences": [{"kind": "Job"}],
-        }
+        labels = {"app": "chat", "pod-template-hash": "5d9f"}
+        metadata = {"name": "other", "labels": labels, "ownerReferences": [owner]}
         pod = {"metadata": metadata, "status": {"phase": "Running"}}
         workload.objects.create(("", "pods"), NAMESPACE, pod)
         end_all_sessions(workload)

@@ -129,6 +129,15 @@ def test_sidecar_restart_is_ignored() -> None:
     assert member_in(pod) == MEMBER
 
 
+@pytest.mark.parametrize(
+    "owner", [{"kind": "ReplicaSet", "name": "chat-5d9f"}, {"kind": "StatefulSet", "name": "chat"}]
+)
+def test_pod_of_the_workload_is_a_member_before_it_has_a_sidecar(owner) -> None:
+    metadata = {"ownerReferences": [owner], "labels": {"pod-template-hash": "5d9f"}}
+
+    assert member_in(make_pod(metadata=metadata)).started_ms == 0
+
+
 def test_departed_pod_is_not_a_member_until_its_container_restarts() -> None:
     assert member_of(annotated_pod(has_left=True), INDEXING) is None
     assert member_in(annotated_pod(has_left=True, **containers(main=1))).boot == "u/1"

@@ -6,7 +6,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from springtide.replicas.engine.deployment.plan import VICTIMS_MAX
-from springtide.replicas.model.status import ScalingStatus
+from springtide.replicas.model.status import LowLoad, ScalingStatus
 from springtide.replicas.wire.status import BYTES_MAX, has_object_times, read_status, write_status
 from springtide.wire.errors import MalformedObjectError
 
@@ -31,6 +31,7 @@ STATUSES = st.builds(
     reason=st.text(max_size=20),
     written_ms=TIMES,
     victims=st.lists(st.text(max_size=20), max_size=3).map(tuple),
+    low_loads=st.lists(st.builds(LowLoad, st.integers(0, 2**42), st.integers(0, 99))).map(tuple),
     workload_replicas=st.none() | st.integers(1, 2**31 - 1),
 )
 

@@ -218,7 +218,7 @@ def _in_removal_order(view: DeploymentView, pods: Iterable[DeploymentPod]) -> li
             pod.is_target and pod.is_ready,
             # An unknown load may be the highest.
             view.loads.get(pod.name, inf),
-            # A failover restarts the stabilization windows.
+            # A failover leaves the workload without a leader for some seconds.
             pod.name == view.leader,
             -pod.index,
         )

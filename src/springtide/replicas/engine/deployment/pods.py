@@ -59,14 +59,14 @@ def counted_pods(
     for member in members:
         if member.is_stopping and not member.is_alive:
             continue
-        pod = _member_pod(member, member.index or 0)
+        labelled = _member_pod(member, member.index or 0)
         if member.name in lost:
-            counted[member.name] = replace(pod, is_target=False, is_ready=False)
+            counted[member.name] = replace(labelled, is_target=False, is_ready=False)
         else:
             # The application keeps its sessions while its sidecar is down, or before it has one.
             has_registered = member.is_alive and member.started_ms > 0
             counted[member.name] = replace(
-                pod,
+                labelled,
                 may_hold_state=member.may_hold_state or not has_registered,
             )
     for pod in pods:

@@ -280,7 +280,7 @@ class ReplicasDocument(Strict, frozen=True, kw_only=True):
     round_cancel_after: str = ""
     """Unknown input for this long cancels a pending scale-down. Default: `scaleDown.window`."""
     unavailable_timeout: str = "10m"
-    """How long a missing or loading member blocks scale-down before it counts as down."""
+    """How long a missing, loading or sick member blocks scale-down."""
     metrics: MetricsEntry = MetricsEntry()
     policies: PoliciesEntry = PoliciesEntry()
     deployment: DeploymentEntry = DeploymentEntry()
