@@ -106,8 +106,6 @@ def export_rules(settings: ReplicaSettings) -> ExportRules:
 def recovery_config(settings: ReplicaSettings) -> RecoveryConfig:
     is_observing = settings.knobs.mode is ControllerMode.OBSERVE
     return RecoveryConfig(
-        # A leader that sets the count compares the pods with the status before every step.
-        is_enabled=not settings.leader_scales,
         window_down_ms=settings.windows.down_ms,
         wait_ms_max=settings.windows.down_ms + settings.unavailable_timeout_ms,
         compares_labels=settings.labels.is_led and not is_observing,

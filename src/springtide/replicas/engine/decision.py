@@ -15,7 +15,7 @@ from springtide.replicas.engine import providers, round_messages, rounds
 from springtide.replicas.engine.deployment.plan import DeploymentPlan
 from springtide.replicas.engine.deployment.view import DeploymentView
 from springtide.replicas.engine.evaluation import ReplicaCounts, ReplicaEvaluation, evaluate
-from springtide.replicas.engine.holds import apply_holds, describe_down, replicas_for
+from springtide.replicas.engine.holds import apply_holds, describe_down, keep_capacity, replicas_for
 from springtide.replicas.engine.legacy_evaluation import LegacyWindows, evaluate_legacy
 from springtide.replicas.engine.low_loads import low_loads, resume_windows
 from springtide.replicas.engine.partial_totals import AcceptedTotals, accept_partial_totals
@@ -61,6 +61,7 @@ class EvaluationDue(msgspec.Struct, frozen=True, kw_only=True, tag=True):
 
     A policy that is missing from `values` is unknown. Each entry of `holds` is a reason that
     blocks scale-down. `down` has the indexes that have been unavailable for too long to block it.
+    Those in `unavailable` are not down yet, and limit only a scale-down that would count on them.
     `highest_up` is the highest other index with a member. `notes` start the explanation.
     `are_victims_drained` and `deployment` are as in `Decided`.
     """
@@ -74,6 +75,7 @@ class EvaluationDue(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     holds: tuple[str, ...] = ()
     are_victims_drained: bool = False
     down: frozenset[int] = frozenset()
+    unavailable: frozenset[int] = frozenset()
     highest_up: int = REPLICAS_MAX
     notes: tuple[str, ...] = ()
     deployment: DeploymentView | None = None
@@ -236,9 +238,14 @@ def _decide(
             )
             suggestion = replace(suggestion, down=needed)
         state, result, message = _evaluate(config, state, due, suggestion, counts)
-        kept = replicas_for(state.totals.kept, down)
-        limits = config.rounds.limits
-        hold_result = apply_holds(result, counts, due.holds, limits=limits, kept=kept)
+        hold_result = apply_holds(result, counts, due.holds, limits=config.rounds.limits)
+        if state.override is None:
+            hold_result = keep_capacity(
+                hold_result,
+                present=min(expect, config.rounds.limits.maximum),
+                for_unknown=replicas_for(state.totals.kept, down),
+                unavailable=due.unavailable,
+            )
         expect = hold_result.replicas
         is_held = is_held or result < expect
         unknowns = describe_unknowns(config.policies, due.values)

@@ -25,24 +25,33 @@ class HoldResult(msgspec.Struct, frozen=True):
 
 
 def apply_holds(
-    replicas: int,
-    counts: ReplicaCounts,
-    holds: tuple[str, ...],
-    *,
-    limits: ReplicaLimits,
-    kept: int = 0,
+    replicas: int, counts: ReplicaCounts, holds: tuple[str, ...], *, limits: ReplicaLimits
 ) -> HoldResult:
-    """Without a hold, the count still does not fall below `kept`, which unknown loads may need."""
-    unchanged = min(counts.expect, limits.maximum)
     is_forced = counts.is_forced and counts.override is not None
-    if is_forced or replicas >= unchanged:
+    allowed = replicas if is_forced else max(replicas, min(counts.expect, limits.maximum))
+    if not holds or allowed == replicas:
         return HoldResult(replicas, holds)
-    if holds:
-        return HoldResult(unchanged, (*holds, f"Scale-down is blocked; keeping {unchanged}."))
-    if replicas < kept and counts.override is None:
-        kept = min(kept, unchanged)
-        return HoldResult(kept, (f"A member of unknown load counts as full; keeping {kept}.",))
-    return HoldResult(replicas, ())
+    return HoldResult(allowed, (*holds, f"Scale-down is blocked; keeping {allowed}."))
+
+
+def keep_capacity(
+    held: HoldResult, *, present: int, for_unknown: int, unavailable: Collection[int]
+) -> HoldResult:
+    """Shorten a scale-down from `present` members, without blocking the rest of it.
+
+    `for_unknown` is the count if each member of unknown load is full. A member that is
+    `unavailable` is no capacity, so a higher one stays in its place.
+    """
+    replicas, messages = held.replicas, held.messages
+    if replicas < min(for_unknown, present):
+        replicas = min(for_unknown, present)
+        messages += (f"A member of unknown load counts as full; keeping {replicas}.",)
+    needed = min(replicas_for(replicas, unavailable), present)
+    if replicas < needed:
+        below = [index for index in sorted(unavailable) if index <= needed]
+        replicas = needed
+        messages += (f"{_members(below)} not serving yet; keeping {replicas}.",)
+    return HoldResult(replicas, messages)
 
 
 def gap_holds(live: Collection[int], down: Collection[int] = ()) -> tuple[str, ...]:

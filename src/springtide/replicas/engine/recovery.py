@@ -25,7 +25,6 @@ class OutageSource(StrEnum):
 class RecoveryConfig(msgspec.Struct, frozen=True, kw_only=True):
     """Target labels are compared only if `compares_labels`. The hold ends after `wait_ms_max`."""
 
-    is_enabled: bool = True
     outage_ms_min: int = 30_000
     window_down_ms: int = 0
     wait_ms_max: int = 600_000
@@ -168,7 +167,7 @@ def _on_available(
         source: ms for source, ms in state.outage_since_ms.items() if source is not event.source
     }
     state = replace(state, outage_since_ms=outages)
-    if not config.is_enabled or event.monotonic_ms - since_ms <= config.outage_ms_min:
+    if event.monotonic_ms - since_ms <= config.outage_ms_min:
         return state
     return replace(
         state, is_due=True, due_since_ms=event.monotonic_ms, matching_since_ms=None, mismatch=""

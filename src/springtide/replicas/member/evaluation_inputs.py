@@ -109,9 +109,11 @@ class EvaluationInputs:
             self.coordinator.pods(),
             self._is_current(),
         )
-        needs_replicas = status is None or self.outages.state.is_due or self._context.names_victims
+        # A leader that sets the count compares the pods with the status before every step anyway.
+        is_check_due = self.outages.state.is_due and not self._context.settings.leader_scales
+        needs_replicas = status is None or is_check_due or self._context.names_victims
         replicas = await self._runner.replicas() if needs_replicas else None
-        if status is not None and self.outages.state.is_due:
+        if status is not None and is_check_due:
             await self.outages.check_distribution(
                 status,
                 members,
@@ -132,6 +134,8 @@ class EvaluationInputs:
             down=down,
             highest_up=max(set(member_indexes(members).values()) - down, default=0),
         )
+        if self._context.settings.leader_scales and not self._context.names_victims:
+            due = replace(due, unavailable=frozenset(self._context.unavailable_since_ms) - down)
         if minimum > self._context.settings.limits.minimum:
             # The HPA would never delete a pod that is drained below its minimum.
             note = f"The HPA's minReplicas sets a floor of {minimum}."
@@ -218,15 +222,15 @@ class EvaluationInputs:
     def _holds(
         self, members: tuple[Member, ...], status: ScalingStatus | None, down: frozenset[int]
     ) -> tuple[str, ...]:
+        if self._context.settings.leader_scales:
+            # This leader asks each pod before it goes, so the others can drain while one is missing.
+            return self.coordinator.state.holds
         offset_ms, indexes = self._poller.clock_offset_ms, member_indexes(members)
         live = [member.index for member in members if member.index is not None and member.is_alive]
         running = {indexes[member.name] for member in members if member.is_alive}
         expect = 0 if status is None else status.expect
         unavailable = running.intersection(self._context.unavailable_since_ms) - down
         has_stable_indexes = self._context.identity.has_ordinal or self._context.is_allocated
-        if self._context.settings.leader_scales and self._context.names_victims:
-            # Such a pod is named first. If it cannot go yet, the others drain in the meantime.
-            unavailable = set()
         return (
             *self.outages.state.holds,
             *self.coordinator.state.holds,

@@ -64,6 +64,7 @@ class LeaderScaler:
         self._out_of_service_s: dict[str, float] = {}
         self._obstacles = Obstacles()
         self._last_count: int | None = None
+        self._lost: list[str] = []
         self.reporter.forget_block()
 
     async def fence(self, status: ScalingStatus | None) -> bool:
@@ -197,7 +198,7 @@ class LeaderScaler:
                 self._in_doubt_since_s = self._now_s()
             raise
         self._last_count = count
-        self.reporter.scaled(view.replicas, count)
+        self.reporter.scaled(view.replicas, count, lost=self._lost)
         return True
 
     async def _deletes_only_empty_pods(
@@ -215,6 +216,7 @@ class LeaderScaler:
         if departing is None:
             return False
         empty = quiet.intersection(name for name, page in pages.items() if page.is_empty)
+        self._lost = sorted(departing & lost)
         self._obstacles.busy = sorted(departing - empty - lost)
         return not self._obstacles.busy
 

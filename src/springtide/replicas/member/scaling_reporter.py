@@ -2,10 +2,12 @@
 
 import asyncio
 from collections import deque
+from collections.abc import Sequence
 from typing import Final, Never
 
 from springtide.base.backoff import backoff_delays
 from springtide.base.errors import SpringtideError
+from springtide.base.formatting import join_truncated
 from springtide.replicas.engine.deployment.plan import UPDATING
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.decision_runner import STORE_S_MAX
@@ -45,9 +47,15 @@ class ScalingReporter:
         message = f"The desired count is {status.expect}, at a load of {load:g}. {status.reason}"
         self._add(ScalingReason.DECIDED, message)
 
-    def scaled(self, before: int, count: int) -> None:
-        reason = ScalingReason.SCALED_UP if count > before else ScalingReason.SCALED_DOWN
-        self._add(reason, f"Changed the count from {before} to {count}.")
+    def scaled(self, before: int, count: int, *, lost: Sequence[str]) -> None:
+        """A scale-down deletes the `lost` pods although they have not drained."""
+        message = f"Changed the count from {before} to {count}."
+        if count > before:
+            self._add(ScalingReason.SCALED_UP, message)
+            return
+        if lost:
+            message += f" {join_truncated(lost)} could not serve for all of unavailableTimeout."
+        self._add(ScalingReason.SCALED_DOWN, message)
 
     def count_reset(self, before: int, count: int) -> None:
         message = (

@@ -233,9 +233,8 @@ class EndingLaw:
         kept = [pod for pod in workload.active if pod.load is None and pod.is_loaded]
         count = workload.plain_count + len(kept)
         if workload.has_hpa:
-            # Prometheus's total has a stuck gauge in it, and lacks a deleted pod's bad one.
-            others = [pod for pod in workload.pods if pod not in kept]
-            count += sum(bool(pod.load) or pod.is_terminating for pod in _sick(others))
+            # Prometheus's total also lacks a deleted pod's load.
+            count += sum(pod.is_terminating and pod.load is None for pod in workload.pods)
         if workload.kind == "Deployment":
             return count
         if not (settings.leader_scales and settings.has_only_requests):

@@ -93,6 +93,9 @@ class ServedWorkload:
     def plain_count(self):
         """The count on which a plain HPA with the same threshold and minimum settles."""
         sessions = max(self.demand, sum(len(pod.sessions) for pod in self.pods))
+        if self.has_hpa:
+            # A dead engine's last gauge is in Prometheus's total for as long as its pod exists.
+            sessions += sum(pod.load or 0 for pod in self.pods if pod.gauge is not None)
         return max(self.minimum, math.ceil(sessions / SESSIONS_PER_POD))
 
     @property

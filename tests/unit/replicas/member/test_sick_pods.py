@@ -61,6 +61,20 @@ async def test_a_pod_that_cannot_serve_goes_after_the_timeout_and_no_sooner(kind
 
         assert sick.is_terminating
         assert not workload.snapshot().is_frozen
+        messages = " ".join(event["message"] for event in workload.events("ScaledDown"))
+        assert f"{sick.name} could not serve for all of unavailableTimeout." in messages
+
+
+@pytest.mark.parametrize(("index", "count"), [(1, 2), (3, 1)])
+async def test_a_stateful_set_waits_only_for_a_restarting_pod_that_it_keeps(index, count):
+    async with served("StatefulSet", 4, timers=LEADER_SHORT) as workload:
+        end_all_sessions(workload)
+        next(pod for pod in workload.pods if pod.index == index).crash_server(for_s=50)
+
+        await workload.run(WINDOW_S + STEP_S)
+
+        assert (workload.replicas, len(workload.endpoints)) == (count, 1)
+        await workload.until(lambda: workload.has_settled_at(1), timeout_s=10 + STEP_S)
 
 
 async def test_a_hung_server_goes_under_an_hpa_too():
