@@ -74,6 +74,8 @@ class LabelPublisher:
         self._unready_ms = context.clocks.monotonic_ms()
         self.on_change: Callable[[], object] = _noop
         """Called after a label changes and before the application is notified."""
+        self.has_load: Callable[[], bool] = lambda: True
+        """Whether the sidecar can read its server's load."""
         self.is_idle = True
         """Whether no commands are pending."""
 
@@ -229,8 +231,11 @@ class LabelPublisher:
             # A member that is meant to serve may still be loading.
             is_surplus = not should_serve(self._rules(), state.plan)
             is_failing = is_surplus and ready in {CheckResult.NO, CheckResult.UNKNOWN}
-        # A gauge is no such claim: it keeps its last value when the engine behind it dies.
-        if claims_state and not self._context.settings.has_only_requests:
+        if self._context.settings.has_only_requests:
+            # A gauge claims no state: it keeps its last value when the engine behind it dies.
+            # Without a health check, a server that hangs shows only in that the gauge is not read.
+            is_failing = is_failing or (state.is_ready and not self.has_load())
+        elif claims_state:
             is_failing = False
         if is_failing != self._is_failing:
             self._is_failing = is_failing

@@ -41,6 +41,7 @@ class PeerLoads:
         self._unheard_since_ms: dict[str, int] = {}
         self.own_load: Callable[[], float | None] = lambda: None
         self.is_idle: Callable[[], bool] = lambda: False
+        labels.has_load = lambda: self.own_load() is not None
         self.fault = ""
         self.absent = ""
         self.hold = ""

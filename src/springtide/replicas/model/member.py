@@ -19,7 +19,7 @@ class Member(msgspec.Struct, frozen=True, kw_only=True):
     - `is_pod_ready`, `deletion_cost`: known only for pods.
     - `follows_victims`: it drains when the leader names it, and not by its index.
     - `may_hold_state`: such a member has not yet ruled out state from before it started.
-    - `is_failing`: its application fails the sidecar's checks, and does not claim to have state.
+    - `is_failing`: its application fails the sidecar's checks or shows no load, and claims no state.
     - `is_server_down`: the kubelet finds a container unready that is not the sidecar.
     """
 

@@ -9,6 +9,7 @@ import msgspec
 from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.edge.machine import SeededRng
 from springtide.replicas import Identity, ReplicaController
+from springtide.replicas.member.factory import RECONNECT_S_MAX
 from springtide.replicas.member.prestop import PreStopHook
 from springtide.replicas.member.workload_client import WorkloadClient
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
@@ -28,7 +29,7 @@ PODS: Final = ("", "pods")
 SIDECAR_START_S: Final = 2
 RESTART_S: Final = 10
 RECONNECT_S: Final = 30
-"""The longest back-off of a watch."""
+"""For a member to notice that a partition has ended, and to publish its labels."""
 
 
 class ServerPod:
@@ -88,7 +89,8 @@ class ServerPod:
     @property
     def is_healthy(self):
         """Whether it would be an endpoint without Springtide, and its sidecar runs."""
-        return self.is_loaded and not self.is_terminating and self.has_store
+        is_ready = self.is_loaded and not self.is_unready_on_purpose
+        return is_ready and not self.is_terminating and self.has_store
 
     @property
     def has_store(self):
@@ -220,7 +222,9 @@ class ServerPod:
             container="springtide",
         )
         network = PodNetwork(workload, self)
-        cluster = KubeCluster(network, waiting=InformerTiming(clock=clock, rng=rng))
+        cluster = KubeCluster(
+            network, waiting=InformerTiming(clock=clock, rng=rng, backoff_s_max=RECONNECT_S_MAX)
+        )
         timing = KubernetesStoreTiming(clock=clock, calendar=calendar, rng=rng)
         store = KubernetesStore(cluster, config, pace=timing)
         controller = ReplicaController(

@@ -40,7 +40,13 @@ def hang_whole_pod(pod):
     pod.api_cut_until_s = pod.peers_cut_until_s = math.inf
 
 
+def hang_without_a_health_check(pod):
+    """Only the kubelet's probe fails. The sidecar takes a late page for a busy server."""
+    pod.gauge, pod.is_unready_on_purpose = math.nan, True
+
+
 SICKNESSES = {
+    "no health check": hang_without_a_health_check,
     "hung server": lambda pod: pod.hang_server(),
     "dead engine": lambda pod: pod.hang_server(gauge=1),
     "hung pod": hang_whole_pod,
@@ -93,7 +99,6 @@ async def test_a_pod_that_is_unready_on_purpose_keeps_its_session(kind):
     async with served(kind, 3, timers=LEADER_SHORT) as workload:
         busy = last_follower(workload)
         end_all_sessions(workload)
-        workload.law.check = lambda: None
         busy.sessions, busy.is_unready_on_purpose = [math.inf], True
 
         await workload.run(4 * TIMEOUT_S)
@@ -219,6 +224,17 @@ async def test_a_fault_neither_restarts_nor_shortens_the_window(kind, fault):
 
         await workload.until(lambda: workload.replicas == 1)
         assert LONG_WINDOW_S - 5 <= workload.now_s - fell_s <= LONG_WINDOW_S + STEP_S + 5
+
+
+@KINDS
+async def test_the_count_rises_soon_after_an_outage_of_the_api_server(kind):
+    async with served(kind, 2, timers=LEADER_SHORT) as workload:
+        for pod in workload.pods:
+            pod.api_cut_until_s = workload.now_s + 120
+        workload.demand = 4 * SESSIONS_PER_POD
+        await workload.run(120)
+
+        await workload.until(lambda: workload.replicas == 4, timeout_s=20)
 
 
 async def test_a_rise_under_the_former_leader_restarts_the_window_of_the_next():
