@@ -242,7 +242,10 @@ async def test_killed_proxy_has_no_requests_but_a_wrong_socket_leaves_them_unkno
 @pytest.mark.parametrize("stop", [signal.SIGUSR1, signal.SIGTERM])
 async def test_stop_signal_ends_the_proxy_although_a_client_is_silent(proxy, stop):
     with socket.create_connection(("127.0.0.1", proxy.port), timeout=WAIT_S) as silent:
-        await counter_of(proxy).count()
+        # The kernel holds a silent connection back for a second.
+        async with asyncio.timeout(WAIT_S):
+            while not (await ProxySocket(proxy.socket).workers())[0].connections:  # noqa: ASYNC110 - the proxy can only be polled
+                await asyncio.sleep(0.02)
 
         proxy.process.send_signal(stop)
 
