@@ -25,9 +25,15 @@ KUBECTL = {
 HELM = {
     "helm 3": "helm3 upgrade --install",
     "helm 4": "helm upgrade --install --server-side=true",
-    "helm 4 client-side": "helm upgrade --install --server-side=false",
 }
 TOOLS = (*KUBECTL, *HELM)
+STEPS = {
+    "kubectl": "kubectl apply:",
+    "kubectl server-side": "kubectl apply --server-side",
+    "kubectl forced": "kubectl apply --server-side",
+    "helm 3": "Helm 3:",
+    "helm 4": "kubectl apply --server-side",
+}
 
 
 @pytest.fixture(scope="module")
@@ -66,7 +72,7 @@ class Release:
         """Return what `inject` tells the user."""
         return self.shell.run(f"{self._render(options)} 2>&1 >/dev/null || true")
 
-    def apply(self, tool, options=""):
+    def apply(self, tool, options="", flags=""):
         """Release the chart, through `inject` if it has options."""
         if tool in KUBECTL:
             self.shell.run(f"{self._render(options)} | {KUBECTL[tool]} -n {self.namespace} -f -")
@@ -76,15 +82,21 @@ class Release:
             command += " --post-renderer springtide"
             for word in self._inject(options).split():
                 command += f" --post-renderer-args={shlex.quote(word)}"
-        self.shell.run(command)
+        self.shell.run(f"{command} {flags}")
 
-    def keep_count(self, options=TARGET_LOAD):
-        """Run the very command that `inject` prints."""
-        (command,) = re.findall(r"(?m)^ +(springtide .*)", self.printed(options))
-        return self.shell.run(command)
+    def keep_count(self, tool, options=TARGET_LOAD):
+        """Take the very step that `inject` prints for the tool."""
+        (step,) = re.findall(rf"(?m)^For {STEPS[tool]}.*\n((?: .*\n)+)", self.printed(options))
+        command, _, upgrade = step.partition("Then upgrade once with ")
+        self.shell.run(command)
+        if upgrade:
+            self.apply(tool, options, upgrade.split()[0])
 
     def kubectl(self, arguments):
         return self.shell.run(f"kubectl -n {self.namespace} {arguments}")
+
+    def helm(self, tool, arguments):
+        self.shell.run(f"{HELM[tool].split()[0]} {arguments} -n {self.namespace}")
 
     def get(self, kind):
         return json.loads(self.kubectl(f"get {kind} chat -o json"))
@@ -130,7 +142,7 @@ def test_input_with_a_count_is_not_applied(release, tool):
     release.start(tool, is_scaled=True)
     before = release.get("deployment")
 
-    with pytest.raises(AssertionError, match=r"keep-count|post.?render"):
+    with pytest.raises(AssertionError, match=r"would reset the count|post.?render"):
         release.apply(tool, f"{TARGET_LOAD} --force")
 
     assert release.get("deployment") == before
@@ -146,7 +158,7 @@ def test_printed_step_keeps_the_count_in_every_apply(release, tool, is_scaled, o
     (release.shell.folder / "patch.yaml").write_text(patch)
     before = release.get("deployment")["spec"]
 
-    release.keep_count(options)
+    release.keep_count(tool, options)
     assert release.get("deployment")["spec"] == before
 
     release.apply(tool, f"{options} --patch-file=patch.yaml")
@@ -160,28 +172,42 @@ def test_printed_step_keeps_the_count_in_every_apply(release, tool, is_scaled, o
 
 
 @pytest.mark.parametrize("tool", HELM)
-def test_rollback_keeps_the_count_also_to_a_revision_that_had_the_field(release, tool):
-    release.start(tool, is_scaled=True)
+def test_rollback_to_a_revision_without_the_field_keeps_the_count(release, tool):
+    release.start(tool)
+    release.keep_count(tool)
     release.remove_count()
-    release.keep_count()
     release.apply(tool, TARGET_LOAD)
-    program = HELM[tool].split()[0]
+    release.apply(tool, f"{TARGET_LOAD} --drain-timeout=20m")
+    release.kubectl("scale deployment chat --replicas=7")
 
-    for revision, containers in ((1, 1), (2, 2)):
-        release.shell.run(f"{program} rollback chat {revision} -n {release.namespace}")
+    release.helm(tool, "rollback chat")
 
-        spec = release.get("deployment")["spec"]
-        assert spec["replicas"] == RUNNING
-        assert len(spec["template"]["spec"]["containers"]) == containers
+    assert release.count == 7
+
+
+def test_helm_3_adopts_the_workload_with_the_proxy_and_deletes_it_only_at_the_end(release):
+    options = f"{TARGET_LOAD} --proxy"
+    release.start("helm 3")
+    release.keep_count("helm 3", options)
+    release.remove_count()
+
+    release.apply("helm 3", options)
+    assert "springtide-proxy" in str(release.get("deployment")["spec"])
+    # This is the revision that leaves the workload out.
+    release.helm("helm 3", "rollback chat 2")
+    release.apply("helm 3", options)
+    assert release.count == RUNNING
+
+    release.helm("helm 3", "uninstall chat")
+    assert not release.kubectl("get deployments -o name")
 
 
 @pytest.mark.parametrize(("first", "second"), [("kubectl", "kubectl forced"), ("helm 3", "helm 4")])
 def test_count_stays_when_the_next_apply_is_the_first_on_the_server_side(release, first, second):
     release.start(first)
-    release.remove_count()
 
-    assert "Removed spec.replicas" in release.keep_count()
-    assert "Removed spec.replicas" not in release.keep_count()
+    release.keep_count(second)
+    release.remove_count()
     release.apply(second, TARGET_LOAD)
 
     assert release.count == RUNNING
@@ -208,13 +234,3 @@ def test_new_release_upgrades_after_the_printed_change_of_the_service(release, t
 
     selector = {"app": "chat", "hpa_scaling_target": "1", "hpa_scaling_ready": "1"}
     assert (release.get("service")["spec"]["selector"], release.count) == (selector, RUNNING)
-
-
-def test_step_fails_if_it_cannot_protect_the_count(release):
-    command = f"springtide replicas keep-count deploy/chat -n {release.namespace} 2>&1 || echo $?"
-    assert release.shell.run(command).endswith("A new workload needs no such step.\n2\n")
-
-    release.start("helm 3")
-    release.kubectl("delete secrets --all")
-
-    assert re.search(r"no Secret of the Helm release chat.*\n1\n", release.shell.run(command))

@@ -121,11 +121,10 @@ def test_helm_adds_the_sidecar_and_rolls_it_back(shell, is_server_side):
 def test_helm_guide_keeps_the_count_and_upgrades_after_its_change_of_the_service(shell):
     plugin, _ = commands(RELEASES, "If Helm manages the release")
     shell.run(f"{plugin}\nhelm install chat ./chart\nkubectl scale deployment chat --replicas=6")
-    (keep,) = re.findall(r"(?m)^springtide .*", section(RELEASES, "1. Keep the count"))
     add, _ = commands(RELEASES, "2. Add the sidecar")
     (select,) = commands(RELEASES, "3. Change the Service in the chart")
 
-    for command in (keep, add, select, select):
+    for command in (add, select, select):
         shell.run(f"bash -c {shlex.quote(command)}")
 
     assert shell.run("kubectl get deployment chat -o jsonpath={.spec.replicas}") == "6"

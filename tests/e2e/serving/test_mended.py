@@ -1,6 +1,8 @@
 """What `replicas inject` mends and grants, judged by a real kubelet and API server."""
 
 import json
+import re
+import shlex
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -8,7 +10,6 @@ import pytest
 
 from springtide.replicas.apps.manifests.patch import ACCOUNT_FOLDER
 from tests.e2e.support.kubelet.configuration import IMAGE
-from tests.e2e.support.replicas.stack_base import springtide
 from tests.e2e.support.serving import manifests
 from tests.e2e.support.serving.cluster import serving_cluster, skip_reason
 from tests.e2e.support.serving.injected import inject, plain, server_options
@@ -16,6 +17,7 @@ from tests.e2e.support.serving.servers import HAPROXY
 from tests.e2e.support.serving.workload import serving_workload
 from tests.support.builders.charts import obj
 from tests.support.harness.polling import consistently, eventually
+from tests.support.harness.rollout_guide import Shell
 
 pytestmark = [pytest.mark.linux, pytest.mark.timeout(600)]
 
@@ -148,16 +150,21 @@ def test_server_with_an_account_of_its_own_has_no_token(workload, options):
     assert found == {manifests.SERVER: "no", "springtide": "yes"}
 
 
-def test_apply_that_drops_the_count_deletes_no_pod(workload):
+def test_apply_that_drops_the_count_deletes_no_pod(workload, tmp_path):
     """The pods stay as they are, since only the field differs between the two manifests."""
     options = (*server_options(workload), "--target-load=10", "--min=3", "--max=4")
     objects = inject(workload, [manifests.service(workload.name), plain(workload, 3)], *options)
     workload.apply(*objects.values())
     pods = workload.wait_for_pods(3)
-    del objects["Deployment"]["spec"]["replicas"]
-    access = f"--kubeconfig={workload.plane.kubeconfig('admin')}"
+    shell = Shell(tmp_path, KUBECONFIG=str(workload.plane.kubeconfig("admin")), HOME=str(tmp_path))
+    (shell.folder / "applied.json").write_text(json.dumps(objects["Deployment"]))
+    refusal = shell.run(
+        f"springtide replicas inject -f applied.json --image=i {shlex.join(options)} 2>&1 || true"
+    )
+    (step,) = re.findall(r"(?m)^For kubectl apply:\n((?: .*\n)+)", refusal)
 
-    springtide("replicas", "keep-count", f"deployment/{workload.name}", access)
+    shell.run(step)
+    del objects["Deployment"]["spec"]["replicas"]
     workload.apply(*objects.values())
 
     def living():

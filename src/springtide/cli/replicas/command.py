@@ -8,7 +8,6 @@ import click
 
 from springtide.cli.options import SuggestingGroup, connection_options
 from springtide.cli.replicas.inject_command import inject
-from springtide.cli.replicas.keep_count_command import keep_count
 from springtide.cli.replicas.manifest_command import manifest
 from springtide.cli.replicas.member_commands import MEMBER_COMMANDS
 
@@ -53,7 +52,7 @@ Exit codes: 0 stopped by a signal, 2 invalid usage or configuration, 3 cluster u
     "replicas",
     cls=SuggestingGroup,
     command_sections={
-        "Setup": "inject manifest keep-count",
+        "Setup": "inject manifest",
         "Servers": "run adapter guard execute",
         "Inspect a member": "status members configuration",
         "Operate a member": "override postpone resume shutdown prestop recovered release-protection",
@@ -76,7 +75,6 @@ def adapter(*, config: str, kubeconfig: str, context: str, verbosity: int) -> No
 
 replicas.add_command(inject)
 replicas.add_command(manifest)
-replicas.add_command(keep_count)
 for _command in MEMBER_COMMANDS:
     replicas.add_command(_command)
 

@@ -7,6 +7,7 @@ import click
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import SuggestingChoice, WholeSecondsParam
 from springtide.cli.replicas.manifest_command import (
+    KINDS,
     REPLICAS_MAX,
     WINDOW_S_MAX,
     given_flags,
@@ -40,7 +41,7 @@ _THROUGH_HPA: Final = (
     "--metrics-api --allow-scale-down --scale-down-pods --scale-down-period "
     "--floor --kubernetes-version --tolerance-fallback --monitor-label"
 )
-_SHARED: Final = f"{_THROUGH_HPA} --namespace --without --output"
+_SHARED: Final = f"{_THROUGH_HPA} --namespace --output"
 
 
 def _check_load(
@@ -166,6 +167,12 @@ def _check_load(
     default="",
     metavar="FILE",
     help="Patches for the sidecar, its pod and the added objects, as for resources or pull secrets.",
+)
+@click.option(
+    "--without",
+    multiple=True,
+    type=SuggestingChoice((*KINDS, "Deployment", "StatefulSet")),
+    help="Omit this kind of added object, or the workload itself. May be repeated.",
 )
 @click.option(
     "--force",

@@ -66,8 +66,6 @@ def run(flags: Mapping[str, Any], given: Sequence[str]) -> None:
     write_error(f"Added the sidecar to {result.workload}, in the {mode} mode.")
     for note in result.notes:
         write_error(_wrap(note) if result.steps else note)
-    for step in result.steps_before:
-        _write_step(step, "")
     if result.steps:
         write_error("\nOnce this is applied:")
     for number, step in enumerate(result.steps, start=1):

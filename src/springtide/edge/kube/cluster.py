@@ -151,10 +151,9 @@ class KubeCluster:
     async def patch_inline_status(self, target: ObjectRef, status: Mapping[str, Any]) -> None:
         await self.patch_object(target, {"status": dict(status)})
 
-    async def patch_object(self, target: ObjectRef, patch: Body, *, manager: str = "") -> None:
+    async def patch_object(self, target: ObjectRef, patch: Mapping[str, Any]) -> None:
         body = {**patch, "metadata": {**patch.get("metadata", {}), **_preconditions(target)}}
-        query = [("fieldManager", manager)] if manager else []
-        await self._send("PATCH", target, body, content_type=MERGE_PATCH, query=query)
+        await self._send("PATCH", target, body, content_type=MERGE_PATCH)
 
     async def apply(self, target: ObjectRef, fields: Body, *, manager: str) -> None:
         metadata = {**fields.get("metadata", {}), **_name_fields(target), **_preconditions(target)}

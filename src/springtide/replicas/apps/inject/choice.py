@@ -90,12 +90,8 @@ def _configured_name(request: InjectRequest) -> str:
 
 
 def _is_named(kind: str, name: object, wanted: str) -> bool:
-    wanted_kind, wanted_name = split_reference(wanted)
-    return name == wanted_name and wanted_kind in {"", kind.lower()}
-
-
-def split_reference(reference: str) -> tuple[str, str]:
-    """Return the kind in lower case, and the name, as for deploy/chat or deployments.apps/chat."""
-    prefix, _, name = reference.rpartition("/")
+    """Accept kubectl's spellings, such as deploy/chat and deployments.apps/chat."""
+    prefix, _, wanted_name = wanted.rpartition("/")
     prefix = prefix.lower().partition(".")[0]
-    return _SHORT_KINDS.get(prefix, prefix.removesuffix("s")), name
+    wanted_kind = _SHORT_KINDS.get(prefix, prefix.removesuffix("s"))
+    return name == wanted_name and wanted_kind in {"", kind.lower()}

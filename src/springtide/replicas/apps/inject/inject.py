@@ -13,7 +13,7 @@ from springtide.replicas.apps.inject.checks import check_injection
 from springtide.replicas.apps.inject.choice import choose_workload
 from springtide.replicas.apps.inject.mends import mend
 from springtide.replicas.apps.inject.modes import OBSERVING, SidecarSetup, full_mode, light_mode
-from springtide.replicas.apps.inject.next_steps import NextStep, next_steps, steps_before
+from springtide.replicas.apps.inject.next_steps import NextStep, next_steps
 from springtide.replicas.apps.inject.outages import check_outage
 from springtide.replicas.apps.inject.patches import apply_patches
 from springtide.replicas.apps.inject.port_names import with_named_targets
@@ -30,6 +30,7 @@ from springtide.replicas.apps.manifests.finding import (
     lint_warning,
 )
 from springtide.replicas.apps.manifests.keda import SCALED_OBJECT
+from springtide.replicas.apps.manifests.lint_count import computes_count
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions
 from springtide.replicas.wire.workloads import AUTOSCALER, Manifest, SourcedObject, scaling_objects
 from springtide.wire import strict
@@ -52,7 +53,6 @@ class Injection(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...]
     findings: tuple[LintFinding, ...]
     warnings: tuple[str, ...]
-    steps_before: tuple[NextStep, ...]
     steps: tuple[NextStep, ...]
 
 
@@ -131,7 +131,9 @@ def _inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     for manifest, header in zip(manifests, headers, strict=True):
         if manifest is original:
             documents += [new for new in added if new["kind"] in _BEFORE_WORKLOAD]
-            documents += [workload, *(new for new in added if new["kind"] not in _BEFORE_WORKLOAD)]
+            if chart.kind not in request.options.without:
+                documents.append(workload)
+            documents += [new for new in added if new["kind"] not in _BEFORE_WORKLOAD]
         elif _is_from_earlier_run(header, chart, account.name):
             continue
         elif finding := _check_name(manifest, header, added, chart):
@@ -150,7 +152,6 @@ def _inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
         ),
         findings=tuple(findings),
         warnings=setup.warnings,
-        steps_before=tuple(steps_before(result, setup)),
         steps=steps,
     )
 
@@ -171,6 +172,12 @@ def _notes(chart: Chart, setup: SidecarSetup, request: InjectRequest) -> Iterato
         yield from (f"It reads the load from {page}." for page in requests.urls)
     if setup.options.is_light and chart.kind == "StatefulSet":
         yield "A StatefulSet removes its highest pod, even if others are idle."
+    if computes_count(setup.settings, setup.options):
+        # Only the cluster shows that.
+        yield (
+            "If the manifest that you last applied had spec.replicas, first run `inject` on that "
+            "one, for the step that keeps the count."
+        )
     if chart.pod.host_network:
         yield f"The sidecar takes the node's port {setup.options.metrics_number}."
 

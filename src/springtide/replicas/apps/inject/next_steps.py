@@ -1,14 +1,11 @@
-"""What the user must do before and after applying a workload in the full mode."""
+"""What the user must do after applying a workload whose leader sets the count."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from springtide.replicas.apps.inject.modes import SidecarSetup
 from springtide.replicas.apps.manifests.chart import Chart
 from springtide.replicas.apps.manifests.lint_count import (
     command_word,
-    computes_count,
-    keep_count_command,
 )
 from springtide.replicas.apps.manifests.options import Document
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
@@ -23,15 +20,6 @@ class NextStep(NamedTuple):
     text: str
     lines: tuple[str, ...] = ()
     alternative: "NextStep | None" = None
-
-
-def steps_before(chart: Chart, setup: SidecarSetup) -> Iterator[NextStep]:
-    """Only the cluster shows whether an earlier manifest had the count."""
-    if computes_count(setup.settings, setup.options):
-        yield NextStep(
-            "If the manifest that you last applied had spec.replicas, first run:",
-            (keep_count_command(chart),),
-        )
 
 
 def next_steps(chart: Chart, earlier: Sequence[Document]) -> Iterator[NextStep]:

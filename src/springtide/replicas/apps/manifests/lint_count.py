@@ -1,6 +1,8 @@
 """Checks that an apply does not reset a count that something else sets."""
 
 from collections.abc import Iterator
+from string import Template
+from typing import Final
 
 from springtide.base.labels import is_subdomain
 from springtide.replicas.apps.manifests.chart import Chart
@@ -8,6 +10,25 @@ from springtide.replicas.apps.manifests.finding import LintFinding, LintRule, ch
 from springtide.replicas.apps.manifests.options import ManifestOptions
 from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.settings import ReplicaSettings
+
+# Each tool deletes a field that it applied before and that the next manifest lacks.
+_STEPS: Final = Template("""\
+Remove the field, or give `inject` a --patch-file with `spec: {replicas: null}`.
+That alone shrinks a running workload to one pod, so first take one step.
+For kubectl apply:
+   kubectl apply view-last-applied $workload |
+     kubectl patch --local -f - -o yaml -p '{"spec":{"replicas":null}}' |
+     kubectl apply set-last-applied$scope -f -
+For kubectl apply --server-side, or Helm 4 with --server-side=true:
+   kubectl get $workload -o go-template='{
+     "apiVersion":"apps/v1","kind":"$kind",
+     "metadata":{"name":"{{.metadata.name}}"},
+     "spec":{"replicas":{{.spec.replicas}} } }' |
+     kubectl apply --server-side --field-manager=keep-count$scope -f -
+For Helm 3:
+   kubectl annotate $workload helm.sh/resource-policy=keep
+   Then upgrade once with --post-renderer-args=--without=$kind added.
+A new workload needs no step.""")
 
 
 def check_count(
@@ -17,15 +38,11 @@ def check_count(
     # An object that was read from the cluster has the running count, and fails to apply once stale.
     if workload.spec.replicas is None or workload.metadata.uid:
         return
-    if not (chart.autoscalers or computes_count(settings, options)):
+    if chart.kind in options.without or not (
+        chart.autoscalers or computes_count(settings, options)
+    ):
         return
-    reason = (
-        f"every apply would reset the count to {workload.spec.replicas}, and delete the other pods. "
-        "If the workload already runs, first run:\n"
-        f"   {keep_count_command(chart)}\n"
-        "Then remove this field. If your chart always sets it, give `inject` a --patch-file with "
-        "`spec: {replicas: null}`."
-    )
+    reason = f"every apply would reset the count to {workload.spec.replicas}.\n{_steps(chart)}"
     yield check_error(chart.target.origin, LintRule.REPLICAS, ("spec", "replicas"), reason)
 
 
@@ -34,10 +51,10 @@ def computes_count(settings: ReplicaSettings, options: ManifestOptions) -> bool:
     return not options.is_light and settings.knobs.mode is not ControllerMode.OBSERVE
 
 
-def keep_count_command(chart: Chart) -> str:
-    workload = f"{chart.kind.lower()}/{command_word(chart.name, 'NAME')}"
+def _steps(chart: Chart) -> str:
     scope = f" -n {command_word(chart.namespace, 'NAMESPACE')}" if chart.namespace else ""
-    return f"springtide replicas keep-count {workload}{scope}"
+    workload = f"{chart.kind.lower()}/{command_word(chart.name, 'NAME')}{scope}"
+    return _STEPS.substitute(kind=chart.kind, workload=workload, scope=scope)
 
 
 def command_word(name: str, placeholder: str) -> str:

@@ -6,7 +6,7 @@ from springtide.wire.k8s.controllers.fields import merge
 from tests.support.builders.charts import CONFIG, autoscaler, workload
 
 LEADER = "--server vllm --target-load 10 --max 6 -n ml"
-STEP = "\n   springtide replicas keep-count deployment/chat -n ml\n"
+STEP = "\n   kubectl apply view-last-applied deployment/chat -n ml |\n"
 MODES = {
     "leader": ([], LEADER, None),
     "our HPA": ([], "--server vllm", CONFIG),
@@ -29,6 +29,8 @@ def test_count_is_refused_with_the_step_even_if_forced(inject, mode, count):
     assert (output.code, output.text) == (2, "")
     assert STEP in output.errors
     assert "--force" not in output.errors
+    steps = output.errors[output.errors.index("Remove the field") :].partition("(replicas)")[0]
+    assert max(map(len, steps.splitlines())) <= 80
 
 
 @pytest.mark.parametrize("mode", MODES)
@@ -41,10 +43,18 @@ def test_patch_removes_the_count_of_a_chart_that_always_sets_it(inject, mode):
 
 
 @pytest.mark.parametrize("mode", ["leader", "our HPA"])
-def test_step_is_printed_without_the_field_since_an_earlier_manifest_may_have_had_it(inject, mode):
+def test_earlier_manifest_that_may_have_had_the_field_is_named(inject, mode):
     _, options, config = MODES[mode]
 
-    assert STEP in inject([workload()], options, config).errors
+    assert "you last applied had spec.replicas" in inject([workload()], options, config).errors
+
+
+def test_only_the_workload_is_left_out_for_helm_3_to_adopt(inject):
+    other = workload(name="web")
+
+    output = inject([counted(1), other], f"chat {LEADER} --without Deployment")
+
+    assert output.only("Deployment") == other
 
 
 @pytest.mark.parametrize("config", [None, CONFIG | {"mode": "observe"}], ids=["light", "observe"])
@@ -52,7 +62,7 @@ def test_count_that_nothing_else_sets_stays(inject, config):
     output = inject([counted(3)], config=config)
 
     assert output.only("Deployment")["spec"]["replicas"] == 3
-    assert "keep-count" not in output.errors
+    assert "spec.replicas" not in output.errors
 
 
 @pytest.mark.parametrize(("count", "rule"), [(6, ""), (7, "(max)"), (0, "(zero)")])
@@ -68,4 +78,4 @@ def test_names_that_a_shell_would_interpret_become_placeholders(inject):
 
     output = inject([target, autoscaler(scaleTargetRef={"kind": "Deployment", "name": "$(name)"})])
 
-    assert "keep-count deployment/NAME -n NAMESPACE\n" in output.errors
+    assert "view-last-applied deployment/NAME -n NAMESPACE |\n" in output.errors

@@ -49,7 +49,7 @@ def test_workload_findings_have_the_expected_rules_and_paths(
 def test_advice_to_remove_the_replicas_names_the_step_that_keeps_the_count() -> None:
     ((finding,), _) = lint_objects(workload(replicas=4))
 
-    assert "\n   springtide replicas keep-count statefulset/chat -n " in str(finding)
+    assert "\n   kubectl apply view-last-applied statefulset/chat -n " in str(finding)
 
 
 def test_too_short_grace_period_is_an_error() -> None:
