@@ -18,7 +18,11 @@ from springtide.replicas.model.scaling_events import (
     BlockReason,
     ScalingReason,
 )
-from springtide.replicas.wire.services import patch_command, unchanged_services
+from springtide.replicas.wire.services import (
+    SELECTOR_IN_MANIFEST,
+    patch_command,
+    unchanged_services,
+)
 from springtide.replicas.wire.workload_schema import ServiceManifest
 from springtide.wire.k8s.api_resources import ApiResource
 from springtide.wire.k8s.input_events import read_event
@@ -83,7 +87,9 @@ async def _check_services(
         return False
     for name in unchanged_services(services, workload.pods[-1].labels):
         message = f"The Service {name} keeps sending new work to a pod that should drain."
-        remedy = f"Run `{patch_command(name, workload.namespace)}`."
+        remedy = (
+            f"{SELECTOR_IN_MANIFEST} Otherwise run `{patch_command(name, workload.namespace)}`."
+        )
         if is_fault:
             probes.findings.append(Finding("configuration", workload.label, message, remedy))
         else:

@@ -73,7 +73,7 @@ def check_lingering(pods: Sequence[Pod], nodes: Sequence[Node], now_s: float) ->
             "as a shell does as process 1."
         )
         remedy = (
-            "Put `exec` before the server in the container's shell command, or set "
-            "shareProcessNamespace: true in the pod template."
+            "Put `exec` before the server in the container's shell command, or start the server "
+            "with an init program such as tini."
         )
         yield Finding("configuration", f"Pod/{pod.key}", message, remedy)

@@ -8,7 +8,7 @@ from springtide.replicas.member.snapshot import Snapshot
 from springtide.replicas.model.scaling_events import BlockReason, ScalingBlock
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.model.status import ScalingStatus
-from springtide.replicas.wire.services import patch_command
+from springtide.replicas.wire.services import SELECTOR_IN_MANIFEST, patch_command
 
 
 class Obstacles(msgspec.Struct, kw_only=True):
@@ -68,7 +68,9 @@ def _find_fault(found: Obstacles, now: Snapshot, namespace: str) -> ScalingBlock
         return ScalingBlock(BlockReason.LOAD_UNKNOWN, found.unknown_load)
     # While the sidecar rolls out, that change would take the old pods out of service.
     if found.services and not found.absent:
-        remedy = f"Run {patch_command(found.services[0], namespace)}"
+        remedy = (
+            f"{SELECTOR_IN_MANIFEST} Otherwise run {patch_command(found.services[0], namespace)}"
+        )
         return ScalingBlock(BlockReason.SERVICE_UNCHANGED, f"{found.keeps_count} {remedy}")
     if now.is_frozen:
         message = (

@@ -29,6 +29,13 @@ def unchanged_services(services: Iterable[ServiceManifest], labels: Mapping[str,
     return sorted(service.metadata.name for service in own if service.spec.cluster_ip != "None")
 
 
+SELECTOR_IN_MANIFEST: Final = (
+    f'With Helm or a server-side apply, add {TARGET_LABEL}: "1" and {READY_LABEL}: "1" to its '
+    "selector in your chart or manifest."
+)
+"""After `patch_command`, their next apply would fail with a conflict."""
+
+
 def patch_command(service: str, namespace: str) -> str:
     """Return the command that makes a Service select the two labels. The names must be valid."""
     patch = {"spec": {"selector": {TARGET_LABEL: "1", READY_LABEL: "1"}}}

@@ -124,7 +124,9 @@ class ServerPod:
         self.sessions = [end_s for end_s in self.sessions if end_s > now_s]
         if self.is_terminating:
             if self.controller is None or self._prestop.done():
-                self._workload.has_lost_state |= bool(self.sessions)
+                # The members cannot tell that a serving pod with a bad gauge was empty.
+                is_unproven = self.gauge is not None and self.is_loaded
+                self._workload.has_lost_state |= bool(self.sessions) or is_unproven
                 await self.close()
                 self._workload.objects.delete(PODS, NAMESPACE, self.name, {})
                 return False
