@@ -2,7 +2,6 @@
 
 import asyncio
 from collections import deque
-from collections.abc import Sequence
 from typing import Final, Never
 
 from springtide.base.backoff import backoff_delays
@@ -47,7 +46,7 @@ class ScalingReporter:
         message = f"The desired count is {status.expect}, at a load of {load:g}. {status.reason}"
         self._add(ScalingReason.DECIDED, message)
 
-    def scaled(self, before: int, count: int, *, lost: Sequence[str]) -> None:
+    def scaled(self, before: int, count: int, *, lost: list[str]) -> None:
         """A scale-down deletes the `lost` pods although they have not drained."""
         message = f"Changed the count from {before} to {count}."
         if count > before:
