@@ -45,6 +45,7 @@ from springtide.replicas.engine.validity import PolicyValues
 from springtide.replicas.model.behavior import Rounding, WindowMode
 from springtide.replicas.model.limits import REPLICAS_MAX
 from springtide.replicas.model.policy import MetricPolicy
+from springtide.replicas.model.status import LowLoad
 
 
 class DecisionConfig(msgspec.Struct, frozen=True, kw_only=True):
@@ -251,6 +252,9 @@ def _decide(
         unknowns = describe_unknowns(config.policies, due.values)
         notes = (*due.notes, *unknowns, *state.policy_messages, *describe_down(down))
         why = " ".join([*notes, message, *hold_result.messages])
+    falls: tuple[LowLoad, ...] = ()
+    if config.rounds.knobs.window_mode is WindowMode.KUBERNETES:
+        falls = low_loads(state.windows, now_ms=due.now_ms, monotonic_ms=due.monotonic_ms)
     decided = Decided(
         replicas=expect,
         observed=due.observed,
@@ -260,7 +264,7 @@ def _decide(
         is_down_unknown=state.override is None and (suggestion.down is None or bool(due.holds)),
         are_victims_drained=due.are_victims_drained,
         deployment=due.deployment,
-        low_loads=low_loads(state.windows, now_ms=due.now_ms, monotonic_ms=due.monotonic_ms),
+        low_loads=falls,
     )
     state, commands = _step_rounds(config, state, decided, monotonic_ms=due.monotonic_ms)
     return state, (Evaluated(expect, suggestion, why, is_held), *commands)
@@ -336,4 +340,9 @@ def _reset_unstored_windows(state: DecisionState) -> DecisionState:
     up = replace(state.legacy_windows.up, ends_ms=0, pending=0, reached=0)
     down = replace(state.legacy_windows.down, ends_ms=0, pending=0, reached=0)
     legacy_windows = LegacyWindows(up=up, down=down)
-    return replace(state, legacy_windows=legacy_windows, policy_windows=PolicyWindows())
+    return replace(
+        state,
+        legacy_windows=legacy_windows,
+        policy_windows=PolicyWindows(),
+        totals=AcceptedTotals(),
+    )
