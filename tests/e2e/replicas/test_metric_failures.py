@@ -128,13 +128,16 @@ def test_pushed_metrics_of_a_hung_member_are_detected_as_stale(
         )
         totals = backends.query(total)
         ages_s = backends.query("time()-max(timestamp(rooms{hpa_target_name='pushed'}))")
+        # Once the total is valid again, the count may fall, because the window has run on.
+        while_stale = group.history()
+        were_serving = [is_serving(member.status()) for member in others]
         frozen.thaw()
         group.wait_for(lambda status: not unknown_reasons(status)[1], group.leader())
 
         assert totals == [STEADY_ROOMS + 2 * LOW_ROOMS], "the total is still available"
         assert ages_s[0] < 3, "and its samples are new"
-        assert all(is_serving(member.status()) for member in others)
-        assert min(status["expect_replicas"] for status in group.history()) == 3
+        assert were_serving == [True, True]
+        assert min(status["expect_replicas"] for status in while_stale) == 3
 
 
 def test_hung_member_without_samples_blocks_scale_down(
