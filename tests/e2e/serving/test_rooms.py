@@ -44,11 +44,9 @@ class Reader:
             if language != "yaml":
                 self.left.update(block.splitlines())
 
-    def follow(self, heading, *, as_script=False):
+    def follow(self, heading):
         lines = commands(guide(), heading)
         self.left -= Counter(lines)
-        if as_script:
-            lines = ["\n".join(lines)]
         return "".join(map(self._workload.run, lines))
 
 
@@ -77,8 +75,6 @@ def test_rollout_scale_down_update_and_way_back_lose_no_room(workload):
     workload.route_service()
     for pod in workload.wait_for_pods(3):
         workload.open_rooms(pod, ROOMS_PER_POD)
-    reader.follow("kubectl apply")
-    reader.follow("Server-side apply", as_script=True)
 
     with moving(workload, "observe", pods=3, may_use_service=True):
         assert "observe" in reader.follow("Step 1")
