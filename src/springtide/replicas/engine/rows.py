@@ -23,6 +23,7 @@ class QueryRows(msgspec.Struct, frozen=True, kw_only=True):
     age_s: Decimal | None = None
     warnings: tuple[str, ...] = ()
     fresh_values: tuple[Decimal, ...] = ()
+    missing: str | None = None
 
 
 def rows_of(result: QuerySucceeded, reduction: Reduction) -> QueryRows:
@@ -34,6 +35,7 @@ def rows_of(result: QuerySucceeded, reduction: Reduction) -> QueryRows:
         count=_smallest(_labelled(result.series, COUNT_ROW)),
         age_s=_largest(_labelled(result.series, AGE_ROW)),
         warnings=result.warnings,
+        missing=result.missing,
         fresh_values=tuple(
             reduce_series(series, reduction) for series in _labelled(result.series, FRESH_ROW)
         ),

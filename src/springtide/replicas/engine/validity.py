@@ -229,6 +229,10 @@ def _check_coverage(
     policy: MetricPolicy, rows: QueryRows, context: ValidityContext, direction: ScaleDirection
 ) -> Iterator[UnknownValue]:
     validity, is_up = policy.validity, direction is ScaleDirection.UP
+    if rows.missing is not None:
+        if rows.missing and not is_up:
+            yield UnknownValue(UnknownReason.COVERAGE, rows.missing)
+        return
     permille = validity.coverage_up_permille if is_up else validity.coverage_down_permille
     expected = context.members_expected
     if is_up and expected:

@@ -19,10 +19,11 @@ class TimeSeries(msgspec.Struct, frozen=True):
 
 
 class QuerySucceeded(msgspec.Struct, frozen=True, kw_only=True, tag=True):
-    """The series of a result, and Prometheus's warnings about it."""
+    """A source that knows the members sets `missing`: empty, or why the total lacks some."""
 
     series: tuple[TimeSeries, ...]
     warnings: tuple[str, ...] = ()
+    missing: str | None = None
 
 
 class QueryRejected(msgspec.Struct, frozen=True, kw_only=True, tag=True):

@@ -6,6 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.replicas.engine.validity import (
+    PartialTotal,
     UnknownReason,
     UnknownValue,
     ValidityContext,
@@ -212,3 +213,24 @@ def test_custom_query_allows_a_scale_down_only_if_its_coverage_is_checked_or_wai
     policy = replace(replace(FOREIGN, down_per_replica=5), **changes)
 
     assert outcome(policy, success("7")) == ("7", down)
+
+
+def test_a_source_that_knows_its_members_decides_on_the_coverage() -> None:
+    uncounted = success("600", count="1")
+
+    assert outcome(POLICY, replace(uncounted, missing="")) == ("600", "600")
+    assert outcome(POLICY, replace(uncounted, missing="A pod is silent.")) == ("600", "coverage")
+
+
+@pytest.mark.parametrize(
+    ("result", "partial"),
+    [
+        (success("600", count="3"), PartialTotal(known=Decimal(600), missing=1)),
+        (success("600"), None),
+        (success("600", count="1"), None),
+        (success("600", count="3", warnings=("a shard is down",)), None),
+    ],
+    ids=["one is missing", "complete", "most are missing", "another fault too"],
+)
+def test_a_total_is_partial_if_only_a_few_members_are_missing(result, partial) -> None:
+    assert validate_result(POLICY, result, FOUR).partial == partial
