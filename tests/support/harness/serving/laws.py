@@ -96,6 +96,9 @@ class EndpointLaw:
             # A count that falls and rises before a leader has looked leaves the choice standing.
             if workload.leader is not None:
                 self._recent_counts.append(workload.replicas)
+                if workload.was_scaled_by_hpa and workload.replicas <= workload.snapshot().floor:
+                    # After a reset, the HPA brings chosen pods back only to restore the floor.
+                    self._chosen |= set(range(self._expect + 1, workload.replicas + 1))
             highest = max(*self._recent_counts, newest.current)
             self._chosen &= set(range(self._expect + 1, highest + 1))
         elif workload.replicas <= self._expect:

@@ -143,7 +143,7 @@ class ServedWorkload:
         return self.leader.controller.snapshot()
 
     def scale(self, replicas, *, is_hpa=False):
-        self.replicas = replicas
+        self.replicas, self.was_scaled_by_hpa = replicas, is_hpa
         if not is_hpa:
             self.scaled_by_hand_s = self.now_s
         self.counts.append(replicas)
