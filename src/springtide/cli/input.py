@@ -1,6 +1,5 @@
 """Reads a command's input from files and, if requested, from a live cluster."""
 
-import io
 import os
 import sys
 from collections.abc import Callable, Collection, Sequence
@@ -11,7 +10,7 @@ from msgspec.structs import replace
 
 from springtide.base.verbosity import LogLevel
 from springtide.cli.flags import Flags
-from springtide.cli.options import ClusterOptions, is_piped, resolve_inputs
+from springtide.cli.options import ClusterOptions, resolve_inputs
 from springtide.cli.output.progress import READING, reading_message
 from springtide.edge.files import read_lazily
 from springtide.edge.kubeconfig_paths import default_kubeconfigs
@@ -42,11 +41,9 @@ class InputFlags(Flags, frozen=True):
             cluster = self.cluster._replace(fallback_for=paths)
         return (*paths, *self.groups), cluster
 
-    def has_objects(self) -> bool:
-        """Return whether files or a pipe are read, apart from `--groups`."""
-        if self.paths or self.filenames:
-            return True
-        return not self.cluster.is_named and is_piped()
+    def has_files(self) -> bool:
+        """Return whether files or standard input are read, apart from `--groups`."""
+        return bool(self.paths or self.filenames)
 
     def as_arguments(self) -> list[str]:
         """Return the arguments that make a suggested command read the same files and cluster."""
@@ -62,7 +59,7 @@ class InputFlags(Flags, frozen=True):
     def resolve_report(self) -> tuple[tuple[str, ...], ClusterOptions | None]:
         """Like `resolve`, but with a kubeconfig at hand, its cluster needs no flag."""
         # Manifests and --groups alone plan for a cluster that has no nodes yet.
-        is_planned = self.groups and self.has_objects()
+        is_planned = self.groups and self.has_files()
         if is_planned or self.cluster.has_all_namespaces or not default_kubeconfigs(os.environ):
             return self.resolve()
         cluster = self.cluster._replace(has_all_namespaces=True, is_implied=True)
@@ -203,8 +200,6 @@ def file_loader(reporter: Reporter) -> FileLoader:
     def load(paths: Sequence[str]) -> list[InputSource]:
         progress = reporter.progress
         progress.begin(READING)
-        # Standard input may be closed.
-        stdin = sys.stdin.buffer if sys.stdin else io.BytesIO()
-        return read_lazily(paths, stdin, lambda n: progress.begin(reading_message(n)))
+        return read_lazily(paths, sys.stdin.buffer, lambda n: progress.begin(reading_message(n)))
 
     return load

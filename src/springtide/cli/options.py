@@ -21,8 +21,6 @@ from springtide.cli.output.verbosity import verbose_option
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
-    from springtide.cli.standard_input import StandardInput
-
 ResultT = TypeVar("ResultT")
 
 STDIN: Final = "-"
@@ -81,21 +79,18 @@ class ClusterOptions(NamedTuple):
         if self.is_named:
             return True
         is_meant = bool(self.namespace) or self.has_all_namespaces or any(self.acts_as)
-        return is_meant and not has_paths and not is_piped()
+        return is_meant and not has_paths
 
 
 def resolve_inputs(
     paths: tuple[str, ...], cluster: ClusterOptions
 ) -> tuple[tuple[str, ...], ClusterOptions | None]:
-    """Return the paths to read, by default standard input, and the cluster if it is selected."""
-    stdin = _standard_input()
-    is_selected = cluster.is_selected(has_paths=bool(paths))
-    if paths or is_selected:
-        stdin.leave_unread()
-        return paths, cluster if is_selected else None
-    if not stdin.has_objects(is_only_input=True):
+    """Return the paths to read, and the cluster if it is selected."""
+    if cluster.is_selected(has_paths=bool(paths)):
+        return paths, cluster
+    if not paths:
         raise click.UsageError(_no_input())
-    return (STDIN,), None
+    return paths, None
 
 
 def _no_input() -> str:
@@ -110,20 +105,8 @@ def _no_input() -> str:
         )
     return (
         "No input, and no kubeconfig. Name one with KUBECONFIG or --kubeconfig, pass a file or "
-        "directory, or try an example cluster with 'springtide demo'."
+        "directory, read a pipe with '-f -', or try an example cluster with 'springtide demo'."
     )
-
-
-def is_piped() -> bool:
-    """Return whether objects are piped in, which can take seconds to find out."""
-    return _standard_input().has_objects()
-
-
-def _standard_input() -> StandardInput:
-    # Imported late to keep --help fast.
-    from springtide.cli.standard_input import standard_input  # noqa: PLC0415
-
-    return standard_input()
 
 
 class DurationParam(click.ParamType[float]):

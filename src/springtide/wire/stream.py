@@ -66,10 +66,6 @@ def has_object_field(data: bytes) -> bool:
     return _OBJECT_FIELD.search(data) is not None or may_hold_workload(data)
 
 
-def starts_with_kubectl_message(data: bytes) -> bool:
-    return _MESSAGE.match(b"\n" + data) is not None
-
-
 def load(data: bytes, origin: Origin) -> object:
     """Decode a document to plain data that is shallow enough to be walked recursively."""
     value = msgspec.json.decode(data)
@@ -163,7 +159,9 @@ class DocumentReader:
         if source.unread_reason:
             self.block(name, "not read", source.unread_reason)
         elif _KUSTOMIZATION.search(name) and _KUSTOMIZE_CHANGE.search(data):
-            message = "it changes or adds objects. Pipe in the output of `kubectl kustomize`."
+            message = (
+                "it changes or adds objects. Pipe the output of `kubectl kustomize` into `-f -`."
+            )
             self.block(name, "not applied", message)
         elif source.is_discovered and (not data or data.isspace()):
             self.skip(name)

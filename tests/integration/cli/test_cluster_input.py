@@ -221,7 +221,7 @@ def test_piped_dump_takes_precedence_over_the_current_cluster(tmp_path: Path) ->
     with api_server([NODE]) as server:
         environ = {**os.environ, "KUBECONFIG": kubeconfig(tmp_path / "config", server.url)}
         done = subprocess.run(
-            [sys.executable, "-m", "springtide", "plan", "-n", "t"],
+            [sys.executable, "-m", "springtide", "plan", "-n", "t", "-f", "-"],
             input=piped,
             capture_output=True,
             check=False,

@@ -94,7 +94,16 @@ def test_piped_input_reaches_the_plugin(kubectl: Kubectl) -> None:
     os.close(write_fd)
 
     done = subprocess.run(
-        ["kubectl", "springtide", "plan", "--groups", str(EXAMPLE / "groups.yaml"), "-o", "name"],
+        [
+            "kubectl",
+            "springtide",
+            "plan",
+            "-",
+            "--groups",
+            str(EXAMPLE / "groups.yaml"),
+            "-o",
+            "name",
+        ],
         stdin=read_fd,
         env=kubectl.env,
         capture_output=True,

@@ -43,7 +43,7 @@ def test_reads_piped_input() -> None:
     piped = (EXAMPLE / "cluster.yaml").read_bytes()
 
     done = subprocess.run(
-        [*COMMAND, "plan", "--groups", str(EXAMPLE / "groups.yaml"), "-o", "name"],
+        [*COMMAND, "plan", "-f", "-", "--groups", str(EXAMPLE / "groups.yaml"), "-o", "name"],
         input=piped,
         capture_output=True,
         check=False,
@@ -76,8 +76,11 @@ def test_scheduler_configuration_decoder_is_loaded_only_when_needed(
     assert done.stdout.splitlines()[-1] == str(is_loaded).encode()
 
 
-def test_empty_stdin_is_an_input_error() -> None:
-    done = subprocess.run([*COMMAND, "plan", "-"], input=b"", capture_output=True, check=False)
+@pytest.mark.parametrize("redirection", ["</dev/null", "<&-"])
+def test_empty_or_closed_stdin_is_an_input_error(redirection: str) -> None:
+    command = ["/bin/sh", "-c", f'"$@" {redirection}', "sh", *COMMAND, "plan", "-"]
+
+    done = subprocess.run(command, capture_output=True, check=False)
 
     assert done.returncode == 2
     assert done.stdout == b""

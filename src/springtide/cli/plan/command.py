@@ -157,13 +157,11 @@ def plan(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> No
     import numpy as np  # noqa: F401, PLC0415
 
     from springtide.cli.plan import run  # noqa: PLC0415
-    from springtide.cli.standard_input import standard_input  # noqa: PLC0415
 
     flags = run.PlanFlags.from_options(options)
     if not flags.call_extenders:
         _require_call_extenders(ctx, "extender_budget", "extender_max_calls", "extender_strict_tls")
-    with standard_input().as_possible_question():
-        report = run.execute(flags)
+    report = run.execute(flags)
     if any(extender.is_missing for extender in report.extenders):
         ctx.exit(EXTENDER_FAILED)
     is_blocked = (

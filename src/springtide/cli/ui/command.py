@@ -20,7 +20,7 @@ from springtide.cli.prometheus_options import PROMETHEUS_SECTION, prometheus_opt
 
 HELP: Final = """Show what needs attention, usage, waiting jobs and capacity in a browser.
 
-Reads files or standard input once, or watches a live cluster. Listens on 127.0.0.1 and prints a URL
+Reads files or standard input ('-f -') once, or watches a live cluster. Listens on 127.0.0.1 and prints a URL
 with an access token. Read-only.
 
 \b

@@ -27,7 +27,7 @@ from springtide.cli.prometheus_options import PROMETHEUS_SECTION, prometheus_opt
 LABEL_PREFIX: Final = "label:"
 HELP: Final = """Show which GPUs and NPUs are wasted, who uses the others, and what they cost.
 
-Counts allocations; --prometheus adds measured use. Reads files, standard input or a live cluster.
+Counts allocations; --prometheus adds measured use. Reads files, standard input ('-f -') or a live cluster.
 Read-only.
 
 \b

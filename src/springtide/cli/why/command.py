@@ -66,7 +66,7 @@ NAME is a job or a pod as kubectl takes it, such as job/train, 'deploy web' or p
 it, such as team-a/train or job/team-a/train. Without a kind, it is the pod of that name, or else the workload.
 -o wide shows each pod and node.
 
-PATH, -f and a pipe take the same files as 'springtide plan'. If they contain nodes, they are used instead of the
+PATH and -f take the same files as 'springtide plan'; '-' is standard input. If they contain nodes, they are used instead of the
 current cluster; --kubeconfig or --context adds a cluster to them. If you also pass -f, -n or a cluster option,
 write a directory as ./DIRECTORY, so that it is not taken for a name.
 
@@ -176,7 +176,6 @@ def why(
     **options: Any,
 ) -> None:
     from springtide.apps.why.success import passes  # noqa: PLC0415 - keeps --help fast
-    from springtide.cli.standard_input import standard_input  # noqa: PLC0415 - keeps --help fast
     from springtide.cli.why import run  # noqa: PLC0415 - keeps --help fast
 
     has_input = _is_given(ctx, _INPUT_OPTIONS)
@@ -204,11 +203,7 @@ def why(
             "--server uses the extender's own cache and settings, so it cannot be combined with "
             "-f, --groups, -A or policy options."
         )
-    if flags.pods:
-        report = run.execute(flags, queries_extender=not is_local)
-    else:
-        with standard_input().as_possible_question():
-            report = run.execute(flags, queries_extender=False)
+    report = run.execute(flags, queries_extender=bool(flags.pods) and not is_local)
     is_success = passes(
         report,
         incomplete=allow_incomplete,

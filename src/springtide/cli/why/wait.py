@@ -20,7 +20,6 @@ from springtide.base.formatting import format_age, join_truncated, pluralize
 from springtide.cli import cluster_input
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.input import default_namespace
-from springtide.cli.options import STDIN, is_piped
 from springtide.cli.output.progress import Stopwatch, open_reporter
 from springtide.cli.output.verbosity import verbose_logger
 from springtide.cli.output.warning import print_problems
@@ -85,8 +84,7 @@ def _open(
     source, selection = flags.input, flags.selection
     current = default_namespace(source.cluster)
     is_selected = bool(selection.pods or selection.selector)
-    paths = source.filenames or ((STDIN,) if not is_selected and is_piped() else ())
-    files = read_files((*paths, *source.groups), current, reporter)
+    files = read_files((*source.filenames, *source.groups), current, reporter)
     if not (is_selected or files.targets):
         raise CommandError(
             "There is no job to wait for. Name one, such as job/train, select its pods with -l, or "

@@ -98,14 +98,6 @@ def service_account(environ: Mapping[str, str]) -> Kubeconfig:
     return single_context("in-cluster", cluster, {"tokenFile": str(token)})
 
 
-def current_context(environ: Mapping[str, str]) -> str:
-    """Return the context that kubectl uses without flags, or '' if none can be read."""
-    try:
-        return (load_kubeconfig("", "", environ=environ) or service_account(environ)).context
-    except (KubeconfigError, OSError):
-        return ""  # Connecting reports it.
-
-
 def context_namespace(path: str, context: str, environ: Mapping[str, str]) -> str:
     """Return the namespace that kubectl uses without `-n`, or '' if none is set or can be read."""
     try:

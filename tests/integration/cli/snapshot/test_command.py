@@ -110,7 +110,7 @@ def test_reads_piped_input() -> None:
     piped = b'{"apiVersion":"v1","kind":"Secret"}{"apiVersion":"v1","kind":"Node"}'
 
     done = subprocess.run(
-        [sys.executable, "-m", "springtide", "snapshot"],
+        [sys.executable, "-m", "springtide", "snapshot", "-"],
         input=piped,
         capture_output=True,
         check=False,
