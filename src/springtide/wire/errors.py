@@ -15,6 +15,7 @@ class MalformedDocumentError(DocumentError):
         self.source = source
         self.line = line
         self.reason = reason
+        self.remedy = remedy
 
 
 class InvalidDocumentError(DocumentError):

@@ -1,4 +1,4 @@
-"""Converts JSON syntax errors into messages with a position and a remedy."""
+"""Converts JSON syntax errors into messages with a line and a remedy."""
 
 import re
 from typing import Final
@@ -28,45 +28,21 @@ def malformed_json(
     error: Exception, data: bytes, *, source: str, first_line: int = 1
 ) -> MalformedDocumentError:
     """Convert a decoder error, adding its line in the source."""
-    matched = _MALFORMED.fullmatch(str(error))
-    if str(error) == _TRUNCATED:
-        offset = len(data)
-        reason = f"the JSON is truncated at byte {offset}, where {_expected(data)} was expected."
-    elif matched is not None:
-        offset = end_of_first(error) or int(matched["byte"])
-        reason = f"invalid JSON at byte {offset}: {matched['what']}."
-    elif isinstance(error, RecursionError):
-        offset, reason = 0, "the JSON is nested too deeply to be a Kubernetes object."
-    else:
-        offset = _first_undecodable(data)
-        reason = f"invalid JSON at byte {offset}: {error}."
-    line = first_line + data.count(b"\n", 0, offset)
+    reason = f"{error}."
+    if isinstance(error, RecursionError):
+        reason = "the JSON is nested too deeply to be a Kubernetes object."
+    line = first_line + data.count(b"\n", 0, _offset(error, data))
     return MalformedDocumentError(source, line=line, reason=reason, remedy=_REMEDY)
 
 
-_EXPECTATIONS: Final = {
-    "expected ',' or '}'": "a comma or a closing brace",
-    "expected ',' or ']'": "a comma or a closing bracket",
-    "expected ':'": "a colon",
-    "expected '\"'": "a field name",
-    "invalid character": "a value",
-}
-
-
-def _expected(data: bytes) -> str:
-    """Find the expected token by appending an invalid character and decoding again."""
-    try:
-        msgspec.json.decode(data + b" x", type=msgspec.Raw)
-    except msgspec.DecodeError as error:
-        matched = _MALFORMED.fullmatch(str(error))
-        if matched is not None:
-            return _EXPECTATIONS.get(matched["what"], "the rest of a value")
-    return "a closing quote"
-
-
-def _first_undecodable(data: bytes) -> int:
+def _offset(error: Exception, data: bytes) -> int:
+    if matched := _MALFORMED.fullmatch(str(error)):
+        return end_of_first(error) or int(matched["byte"])
+    if str(error) == _TRUNCATED:
+        return len(data)
+    # msgspec gives no offset for invalid UTF-8.
     try:
         data.decode()
-    except UnicodeDecodeError as error:
-        return error.start
+    except UnicodeDecodeError as undecodable:
+        return undecodable.start
     return 0

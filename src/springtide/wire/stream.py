@@ -42,9 +42,6 @@ _MESSAGE: Final = re.compile(
     rb"|(?P<error>Error from server|error: (?:the server|You must)|Unable to connect to the server"
     rb"|The connection to the server))[^\r\n]*"
 )
-_OBJECT_FIELD: Final = lazy_pattern(
-    rb"""(?i)\b(?:kind|apiVersion|items|nvidia|vnpus|machineType|vmSize|nodegroupName)["']?\s*:"""
-)
 _WORKLOAD_FIELD: Final = lazy_pattern(
     rb"""(?i)\b(?:containers|spec|allocatable|maxSize)["']?\s*:"""
 )
@@ -59,11 +56,6 @@ _KUSTOMIZE_CHANGE: Final = lazy_pattern(
 def may_hold_workload(data: bytes) -> bool:
     """Return whether text without a usable kind has fields of a workload, node or node group."""
     return _WORKLOAD_FIELD.search(data) is not None
-
-
-def has_object_field(data: bytes) -> bool:
-    """Return whether text has a field of any document that is read, such as a cloud's pool."""
-    return _OBJECT_FIELD.search(data) is not None or may_hold_workload(data)
 
 
 def load(data: bytes, origin: Origin) -> object:
@@ -94,7 +86,6 @@ class DocumentReader:
         self._consume = consume
         self._limits = YamlLimits()
         self._skipped: set[str] = set()
-        self._broken: set[str] = set()
         self._notes: dict[str, None] = {}
         self.problems: list[InputProblem] = []
         self.empty: list[str] = []
@@ -104,9 +95,13 @@ class DocumentReader:
         for source in sources:
             try:
                 self._read(source)
-            except MalformedDocumentError:
-                if source.rest or not (source.is_discovered and self._skip_broken(source)):
+            except MalformedDocumentError as error:
+                if not source.is_discovered:
                     raise
+                remedy = f"{error.remedy} If the file is no input, move it out of the directory."
+                raise MalformedDocumentError(
+                    error.source, line=error.line, reason=error.reason, remedy=remedy
+                ) from error
             except MemoryError:
                 reason = "it does not fit in memory. Raise the memory limit, or dump fewer kinds."
                 raise InvalidDocumentError(source.name, line=0, field="", reason=reason) from None
@@ -134,24 +129,11 @@ class DocumentReader:
     @property
     def notes(self) -> tuple[str, ...]:
         """Return sentences about what was skipped."""
-        return (
-            *self._notes,
-            *_skipped_note(self._skipped, "without Kubernetes objects"),
-            *_skipped_note(self._broken, "with a syntax error and only unused kinds"),
-        )
-
-    def _skip_broken(self, source: InputSource) -> bool:
-        """Skip a file that does not parse, unless it may hold an object that is used."""
-        data = to_utf8(source.data)
-        if not has_object_field(data):
-            self.skip(source.name)
-            return True
-        # Imported late to keep start-up fast.
-        from springtide.wire.broken_files import unused_kinds  # noqa: PLC0415
-
-        if kinds := unused_kinds(data):
-            self._broken.add(f"{source.name} ({_abbreviate(kinds)})")
-        return bool(kinds)
+        if not self._skipped:
+            return tuple(self._notes)
+        files = "1 file" if len(self._skipped) == 1 else f"{len(self._skipped)} files"
+        skipped = f"Skipped {files} without Kubernetes objects: {_abbreviate(self._skipped)}."
+        return (*self._notes, skipped)
 
     def _read(self, source: InputSource) -> None:
         data, name = to_utf8(source.data), source.name
@@ -297,12 +279,6 @@ def _with_lines(origin: Origin, data: bytes, start: int, end: int) -> Origin:
         return origin
     lines = yaml_blocks.LazyLines(data[start:end], data.count(b"\n", 0, start) + 1)
     return replace(origin, json_lines=lines)
-
-
-def _skipped_note(names: set[str], description: str) -> Iterator[str]:
-    if names:
-        files = "1 file" if len(names) == 1 else f"{len(names)} files"
-        yield f"Skipped {files} {description}: {_abbreviate(names)}."
 
 
 def _abbreviate(names: set[str]) -> str:

@@ -119,7 +119,7 @@ def test_invalid_utf8_in_json_is_a_decode_error(installed):
         [installed / "springtide", "plan", "-"], input=data, capture_output=True, check=False
     )
 
-    assert b"invalid JSON at byte 39: Invalid UTF-8 encoded string." in result.stderr
+    assert b"line 1: Invalid UTF-8 encoded string." in result.stderr
 
 
 def test_a_child_of_a_credential_plugin_is_not_waited_for(installed, tmp_path):

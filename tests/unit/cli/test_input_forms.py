@@ -81,7 +81,7 @@ def test_every_form_gives_the_same_objects(form, encoding, newline):
 
 def test_unrelated_files_are_counted(folder, capsys):
     (folder / "values.yaml").write_text("replicaCount: 2\nimage: {tag: latest}\n")
-    (folder / "tsconfig.json").write_text('{// comment\n"strict": true}')
+    (folder / "tsconfig.json").write_text('{"strict": true}')
     (folder / "empty.yaml").touch()
     (folder / "README.md").write_text(yaml.dump(POD))
 
@@ -127,13 +127,13 @@ def test_a_linked_directory_blocks_the_result_unless_it_is_named(folder, tmp_pat
     ("name", "data", "message"),
     [
         ("job.yaml", b"kind: Job\nspec: {{ .Values.spec }}\n", "render it first"),
-        ("cut.json", json.dumps(LIST).encode()[:200], "is truncated"),
+        ("cut.json", json.dumps(LIST).encode()[:200], "line 1: Input data was truncated"),
         ("two.yaml", (yaml.dump(NODE) + yaml.dump(POD)).encode(), '"---" between documents'),
         ("title.json", b"Output:\n" + json.dumps(LIST, indent=2).encode(), "line 1: invalid JSON"),
         (
             "latin.json",
             b'{"kind": "Pod", "metadata": {"name": "\xe9"}}',
-            "line 1: invalid JSON at byte 38",
+            "line 1: Invalid UTF-8",
         ),
         ("deep.json", b'{"kind": "Pod", "x": ' + b"[" * 10**6, "nested too deeply"),
         ("deep.yaml", b"kind: Pod\nx: " + b"[" * 300, "nested more than 200"),
@@ -267,48 +267,19 @@ def test_the_number_of_yaml_documents_is_limited(monkeypatch):
         decode([InputSource("a.yaml", b"kind: Secret\n---\n" * 5)])
 
 
-ENGINE = "apiVersion: example.org/v1\nkind: Engine\n"
-BROKEN = "status:\n  a: 1\n b: 2\n"
-EVENTS = {"kind": "EventList", "apiVersion": "v1", "items": [{"involvedObject": {"kind": "Pod"}}]}
-OWNED = "metadata:\n  uid: u\n  ownerReferences:\n  - apiVersion: v1\n    kind: Node\nspec: {}\n"
+UNPARSABLE = {
+    "engine.yaml": ("apiVersion: example.org/v1\nkind: Engine\nstatus:\n  a: 1\n b: 2\n", 5),
+    "events.json": ('{"kind": "EventList", "apiVersion": "v1",\n"items": [', 2),
+    "tsconfig.json": ('{\n// comment\n"strict": true}', 2),
+}
 
 
-@pytest.mark.parametrize(
-    ("text", "kind"),
-    [
-        (ENGINE + BROKEN, "Engine"),
-        (f"# Redacted\n---\n{ENGINE}{OWNED}token: ***HIDDEN***\n", "Engine"),
-        ("apiVersion: networking.k8s.io/v1\nkind: Ingress\nspec: [\n", "Ingress"),
-        (json.dumps(EVENTS)[:-2], "Event"),
-    ],
-)
-def test_a_broken_file_of_an_unused_kind_is_skipped_only_in_a_directory(text, kind, folder, capsys):
-    path = folder / "broken.yaml"
-    path.write_text(text)
-
-    assert run(["plan", str(folder)]) == 0
-    assert f"only unused kinds: {path} ({kind})." in capsys.readouterr().out
-    assert run(["plan", str(folder), str(path)]) == 2
-
-
-@pytest.mark.parametrize(
-    "text",
-    [
-        f"{ENGINE}{BROKEN}---\napiVersion: policy/v1\nkind: PodDisruptionBudget\n",
-        f"{ENGINE}{BROKEN}---\nmetadata: {{name: a}}\n",
-        f"{ENGINE}apiVersion: v1\nkind: ResourceQuota\n",
-        f"{ENGINE}{BROKEN}spec: {{replicas: 2}}\n",
-        f"{ENGINE}{BROKEN}{OWNED}containers: []\n",
-        f"{ENGINE}{{{{ include 'more' . }}}}\n",
-        f"apiVersion: apps/v1\nkind: Deploymnet\n{BROKEN}",
-        f"apiVersion: v1\nkind: ConfigMap\n{BROKEN}",
-        f"apiVersion: v1\nkind: *HIDDEN\n{BROKEN}",
-        f"kind: Engine\n{BROKEN}",
-        'apiVersion: v1\nitems:\n- apiVersion: v1\n  kind: Secret\n  type: "cut',
-    ],
-)
-def test_a_broken_file_that_may_hold_a_used_kind_is_an_error(text, folder, capsys):
-    (folder / "broken.yaml").write_text(text)
+@pytest.mark.parametrize("name", UNPARSABLE)
+def test_a_file_in_a_directory_that_does_not_parse_is_an_error_with_its_line(name, folder, capsys):
+    text, line = UNPARSABLE[name]
+    (folder / name).write_text(text)
 
     assert run(["plan", str(folder)]) == 2
-    assert "broken.yaml, line" in capsys.readouterr().err
+    error = capsys.readouterr().err
+    assert error.startswith(f"Error: {folder / name}, line {line}: ")
+    assert error.endswith("If the file is no input, move it out of the directory.\n")

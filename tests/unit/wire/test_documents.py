@@ -152,39 +152,19 @@ def test_of_two_objects_with_one_name_the_first_counts() -> None:
 
 
 @pytest.mark.parametrize(
-    ("text", "offset", "expected"),
+    ("data", "message"),
     [
-        ('{"kind": "List", "items": [{"kind": "No', 39, "a closing quote"),
-        ('{"kind": "List", "items": [', 27, "a value"),
-        ('{"kind": "List", "items": [{}', 29, "a comma or a closing bracket"),
-        ('{"kind": "List"', 15, "a comma or a closing brace"),
-        ('{"kind": "List",', 16, "a field name"),
-        ('{"kind"', 7, "a colon"),
+        (b'{"kind": "List",\n"items": [\n{"kind": "No', "line 3: Input data was truncated."),
+        (b'{"kind": "List",\n "items": [}\n', "line 2: JSON is malformed: invalid character"),
+        (b'{"kind": "Node",\n"metadata": {"name": "\xff"}\n}', "line 2: Invalid UTF-8"),
+        (b'{"kind": "List"}\n}\n', "line 2: JSON is malformed: trailing characters"),
     ],
 )
-def test_truncated_json_error_has_the_offset_and_the_expected_token(
-    text: str, offset: int, expected: str
-) -> None:
-    error = error_of(text)
+def test_malformed_json_is_an_error_with_its_line(data: bytes, message: str) -> None:
+    error = error_of(data)
 
     assert isinstance(error, MalformedDocumentError)
-    assert f"the JSON is truncated at byte {offset}, where {expected} was expected." in str(error)
-
-
-def test_malformed_json_error_has_the_position() -> None:
-    error = error_of('{"kind": "List",\n "items": [}')
-
-    assert str(error).startswith("in, line 2: invalid JSON at byte 28: ")
-
-
-def test_invalid_utf8_error_has_the_position() -> None:
-    error = error_of(b'{"kind": "Node", "metadata": {"name": "\xff"}}')
-
-    assert "invalid JSON at byte 39: Invalid UTF-8 encoded string." in str(error)
-
-
-def test_what_follows_a_complete_json_text_must_be_a_document() -> None:
-    assert "invalid JSON at byte 16: trailing characters." in str(error_of('{"kind": "List"}}'))
+    assert str(error).startswith(f"in, {message}")
 
 
 def test_too_deeply_nested_json_is_malformed() -> None:

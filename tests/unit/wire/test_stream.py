@@ -56,8 +56,8 @@ def test_yaml_that_starts_like_json_is_read(text, expected, name):
     ("text", "message"),
     [
         (FLOW[:-1], "invalid YAML"),
-        (JSON.replace("1}", "1x}"), "invalid JSON at byte"),
-        (JSON.replace(",", ""), "invalid JSON at byte"),
+        (JSON.replace("1}", "1x}"), "JSON is malformed"),
+        (JSON.replace(",", ""), "JSON is malformed"),
     ],
 )
 def test_a_syntax_error_names_the_format_that_was_meant(text, message):
@@ -68,7 +68,7 @@ def test_a_syntax_error_names_the_format_that_was_meant(text, message):
 def test_broken_json_is_not_parsed_as_yaml(monkeypatch):
     monkeypatch.delattr(yaml_blocks, "to_json")
 
-    with pytest.raises(MalformedDocumentError, match="the JSON is truncated"):
+    with pytest.raises(MalformedDocumentError, match="was truncated"):
         values(JSON[:-1])
 
 
