@@ -41,6 +41,11 @@ ORDER = (
 )
 
 
+def spell(version: SemanticVersion) -> str:
+    release = ".".join(map(str, version.numbers))
+    return f"{release}-{'.'.join(map(str, version.pre))}" if version.pre else release
+
+
 def rank(version: SemanticVersion) -> tuple[object, ...]:
     """Return what semver.org orders versions by: candidates first, among identifiers the numbers."""
     pre = tuple((isinstance(part, str), part) for part in version.pre)
@@ -49,14 +54,14 @@ def rank(version: SemanticVersion) -> tuple[object, ...]:
 
 @given(VERSIONS)
 def test_version_text_round_trips(version: SemanticVersion) -> None:
-    again = parse(version.text)
+    again = parse(spell(version))
 
     assert again == version
 
 
 @given(VERSIONS, NAMES)
 def test_a_build_part_changes_nothing(version: SemanticVersion, build: str) -> None:
-    built = parse(f"{version.text}+{build}")
+    built = parse(f"{spell(version)}+{build}")
 
     assert built == version
 

@@ -1,24 +1,17 @@
-"""Go's regular expressions, for patterns that others wrote. No pattern takes exponential time.
+"""Go's regular expressions, for patterns that others wrote.
 
-The CEL library has RE2, which Go's syntax follows, but a call costs a hundred times that of `re`.
-So `re` runs the patterns that mean the same in both and can backtrack only a little.
+RE2 has Go's syntax, and no pattern takes exponential time. The library is imported late, because
+few inputs have a pattern.
 """
 
-import re
-from collections.abc import Callable
-from contextlib import suppress
-from functools import cache, lru_cache
+from collections.abc import Callable, Sequence
+from functools import lru_cache
 from typing import Any, Final
 
 from springtide.base.errors import SpringtideError
-from springtide.base.patterns import lazy_pattern
 
-_PIECE: Final = (
-    r"(?:[a-zA-Z0-9_.-]|\\[dw.-]|\[\^?(?:[a-z0-9_.]-?)+\])(?:[*+?]|\{[0-9](?:,[0-9])?\})?"
-)
-_PLAIN: Final = lazy_pattern(rf"(?:{_PIECE}|[|^$]|\((?:{_PIECE}|\|)*\))*")
-_CHOICE: Final = lazy_pattern(r"[*+?,(]")
-_CHOICES_MAX: Final = 2
+MEMORY_BYTES_MAX: Final = 256 << 20
+"""The limit on a pattern or a `PatternSet`, which suffices for about 20,000 patterns of names."""
 
 
 class MalformedPatternError(SpringtideError):
@@ -28,21 +21,39 @@ class MalformedPatternError(SpringtideError):
 @lru_cache(maxsize=4096)
 def compile_pattern(pattern: str) -> Callable[[str], object]:
     """Return a test of whether a name contains a match, or raise MalformedPatternError."""
-    if len(_CHOICE.findall(pattern)) <= _CHOICES_MAX and _PLAIN.fullmatch(pattern):
-        with suppress(re.error):
-            return re.compile(pattern, re.ASCII).search
+    import re2  # noqa: PLC0415
 
-    def search(text: str) -> object:
-        return _matches().eval(data={"text": text, "pattern": pattern}).value()
-
-    if not isinstance(result := search(""), bool):
-        raise MalformedPatternError(str(result).removeprefix("INVALID_ARGUMENT: "))
+    try:
+        search: Callable[[str], object] = re2.compile(pattern, _options()).search
+    except re2.error as error:
+        raise MalformedPatternError(error.args[0].decode(errors="replace")) from error
     return search
 
 
-@cache
-def _matches() -> Any:
-    from cel_expr_python import cel  # noqa: PLC0415 - slow to load
+class PatternSet:
+    """Valid patterns that are tried in one pass, which costs little more than trying one."""
 
-    variables = dict.fromkeys(("text", "pattern"), cel.Type.STRING)
-    return cel.NewEnv(variables=variables).compile("text.matches(pattern)")
+    def __init__(self, patterns: Sequence[str]) -> None:
+        """Raise MalformedPatternError if the patterns need more than `MEMORY_BYTES_MAX`."""
+        import re2  # noqa: PLC0415
+
+        self._set = re2.Set.SearchSet(_options())
+        for pattern in patterns:
+            self._set.Add(pattern)
+        try:
+            self._set.Compile()
+        except re2.error as error:
+            raise MalformedPatternError(f"{len(patterns):,} patterns are too large") from error
+
+    def matching(self, name: str) -> list[int]:
+        """Return the indices of the patterns of which the name contains a match, in order."""
+        return sorted(self._set.Match(name) or ())
+
+
+def _options() -> Any:
+    import re2  # noqa: PLC0415
+
+    options = re2.Options()
+    options.log_errors = False
+    options.max_mem = MEMORY_BYTES_MAX
+    return options

@@ -400,6 +400,19 @@ def test_hyper_nodes_select_nodes_by_name_and_pattern():
     assert {item.node for item in plan.fitting} == {"a0", "b0", "b1"}
 
 
+def test_patterns_that_are_too_large_together_are_reported_and_select_nothing(monkeypatch):
+    monkeypatch.setattr("springtide.wire.go_regexp.MEMORY_BYTES_MAX", 100_000)
+    cluster = Racks(a=2, b=2)
+    cluster.add_volcano_job("j", 2)
+    patterns = [f"^b[01]$|^{index}x{{1000}}$" for index in range(20)]
+    cluster.add_hyper_node("large", *(member(regexMatch={"pattern": text}) for text in patterns))
+
+    plan, _, _ = reports(cluster)
+
+    (warning,) = (problem for problem in plan.problems if problem.object == "HyperNode/large")
+    assert "20 patterns are too large; select nodes by labels" in warning.message
+
+
 BROKEN = {
     "pattern": ([member(regexMatch={"pattern": "(?=a)"})], {}, "regexMatch.pattern"),
     "selector": ([member()], {}, "exactly one of"),

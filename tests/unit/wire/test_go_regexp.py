@@ -1,8 +1,8 @@
-"""Patterns behave as in Go, whichever engine runs them."""
+"""Patterns behave as in Go."""
 
 import pytest
 
-from springtide.wire.go_regexp import MalformedPatternError, compile_pattern
+from springtide.wire.go_regexp import MalformedPatternError, PatternSet, compile_pattern
 
 
 @pytest.mark.parametrize(
@@ -22,9 +22,12 @@ from springtide.wire.go_regexp import MalformedPatternError, compile_pattern
 )
 def test_a_pattern_matches_as_in_go(pattern, name, matches):
     assert bool(compile_pattern(pattern)(name)) is matches
+    assert PatternSet(["^other$", pattern]).matching(name) == ([1] if matches else [])
 
 
 @pytest.mark.parametrize("pattern", ["(", "(?=a)", r"(a)\1", "a*+", "[z-a]", "a{1001}"])
-def test_what_go_rejects_is_rejected(pattern):
+def test_what_go_rejects_is_rejected_without_a_log(pattern, capfd):
     with pytest.raises(MalformedPatternError):
         compile_pattern(pattern)
+
+    assert capfd.readouterr().err == ""

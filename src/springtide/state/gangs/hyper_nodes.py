@@ -1,7 +1,7 @@
 """The tree of Volcano's HyperNodes, and its tiers as topology levels."""
 
 from collections import defaultdict
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Iterator, Mapping
 from functools import lru_cache
 from typing import Final
 
@@ -12,7 +12,7 @@ from springtide.model.node import Node
 from springtide.model.problem import InputProblem
 from springtide.model.topology import ANYWHERE, UNKNOWN, HyperNode
 from springtide.wire.documents import DecodedInput
-from springtide.wire.go_regexp import compile_pattern
+from springtide.wire.go_regexp import MalformedPatternError, PatternSet
 
 _NODES_CACHED_MAX: Final = 50_000
 
@@ -29,6 +29,8 @@ class HyperNodeTree:
         self.conflict = ""
         self._parents: dict[str, str] = {}
         self._link()
+        self._pattern_owners: list[str] = []
+        self._patterns = self._compile_patterns()
         self._tiers = {
             item.name: item.tier
             for item in hyper_nodes
@@ -37,7 +39,6 @@ class HyperNodeTree:
         self._top_tier = max((item.tier or 0 for item in hyper_nodes), default=0)
         self._by_name: dict[str, list[str]] = defaultdict(list)
         self._by_label: dict[tuple[str, str] | None, list[tuple[Selector, str]]] = defaultdict(list)
-        self._patterns: list[tuple[Callable[[str], object], str]] = []
         self._cache: dict[str, tuple[Mapping[str, str], list[str]]] = {}
         for name in self._tiers:
             self._index(self._all[name])
@@ -92,10 +93,25 @@ class HyperNodeTree:
         self.errors[name] = f"{reason}; remove one of the members."
         self.conflict = self.conflict or f"the HyperNode {name} is invalid: {self.errors[name]}"
 
+    def _compile_patterns(self) -> PatternSet | None:
+        """Return the patterns of all valid HyperNodes, in the order of `_pattern_owners`."""
+        patterns: list[str] = []
+        for item in self._all.values():
+            if item.tier is not None and item.name not in self.errors:
+                patterns += item.patterns
+                self._pattern_owners += [item.name] * len(item.patterns)
+        if not patterns:
+            return None
+        try:
+            return PatternSet(patterns)
+        except MalformedPatternError as error:
+            for name in self._pattern_owners:
+                self.errors[name] = f"the HyperNodes' {error}; select nodes by labels instead."
+            return None
+
     def _index(self, item: HyperNode) -> None:
         for name in item.node_names:
             self._by_name[name].append(item.name)
-        self._patterns += [(compile_pattern(pattern), item.name) for pattern in item.patterns]
         for selector in map(compile_selector, item.selectors):
             terms = (term for term in selector.requirements if term.operator is Operator.EQUALS)
             label = next(((term.key, term.values[0]) for term in terms), None)
@@ -120,7 +136,8 @@ class HyperNodeTree:
         ]
         if node.name:
             names += self._by_name.get(node.name, ())
-            names += [name for search, name in self._patterns if search(node.name)]
+            if self._patterns is not None:
+                names += [self._pattern_owners[i] for i in self._patterns.matching(node.name)]
         if len(self._cache) >= _NODES_CACHED_MAX:
             self._cache.clear()
         self._cache[node.name] = labels, names

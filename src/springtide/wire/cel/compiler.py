@@ -8,12 +8,13 @@ from typing import Final
 from cel_expr_python import cel
 
 from springtide.model.resource_slices import DeviceSelectorError
-from springtide.wire.cel import environment, limits, messages, patterns, serialization, tree
+from springtide.wire.cel import environment, limits, messages, serialization, tree
 from springtide.wire.cel.declarations import DEVICE_FIELDS
 from springtide.wire.cel.program import CelProgram, CompileFailure
 from springtide.wire.cel.rewriter import rewrite_expression
 from springtide.wire.cel.serialization import DYNAMIC, CheckedExpression
 from springtide.wire.cel.tree import Node
+from springtide.wire.go_regexp import MalformedPatternError, compile_pattern
 
 _RESULTS: Final = ("bool", DYNAMIC)
 _PATTERN_FUNCTIONS: Final = ("matches", "find", "findAll")
@@ -105,7 +106,7 @@ def _literal_errors(expression: CheckedExpression, call: tree.Call) -> Iterator[
     if literal is None or literal.text is None:
         return
     if call.function in _PATTERN_FUNCTIONS and call.arguments[0] is literal:
-        reason = patterns.pattern_error(literal.text) or _evaluation_error(_on_empty_text(call))
+        reason = _pattern_error(literal.text)
     elif call.function in _LITERAL_FUNCTIONS:
         reason = _evaluation_error(call)
     else:
@@ -115,9 +116,13 @@ def _literal_errors(expression: CheckedExpression, call: tree.Call) -> Iterator[
         yield _offset(expression, literal), message
 
 
-def _on_empty_text(call: tree.Call) -> tree.Call:
-    empty = tree.Constant(call.id + 1_000_000, tree.text(""))
-    return tree.Call(id=call.id, function=call.function, arguments=call.arguments[:1], target=empty)
+def _pattern_error(pattern: str) -> str | None:
+    # The CEL library would find it only in an evaluation, and log it to standard error.
+    try:
+        compile_pattern(pattern)
+    except MalformedPatternError as error:
+        return str(error)
+    return None
 
 
 def _evaluation_error(node: Node) -> str | None:

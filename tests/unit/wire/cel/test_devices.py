@@ -82,7 +82,10 @@ def test_invalid_version_error_names_the_attribute() -> None:
     with pytest.raises(DeviceSelectorError) as caught:
         CelEvaluator().matches("true", device(firmware=VersionAttribute("1.0")))
 
-    assert str(caught.value) == ("attribute a.com/firmware: no major.minor.patch elements found")
+    assert (
+        str(caught.value)
+        == 'attribute a.com/firmware: "1.0" is not a semantic version, such as 1.2.3'
+    )
 
 
 @pytest.mark.parametrize("text", ["a\0b", "\ud800"])

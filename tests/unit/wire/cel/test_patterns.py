@@ -12,7 +12,7 @@ from springtide.wire.cel.selectors import CelEvaluator
     "pattern", ["(", "[a", "a{2,1}", "*", "a(?=b)", "(?<!a)b", r"(a)\1", "(?>a)"]
 )
 def test_pattern_that_re2_cannot_parse_is_rejected(pattern: str) -> None:
-    error = patterns.pattern_error(pattern)
+    error = CelEvaluator().compile_error(f"device.driver.matches(r'{pattern}')")
 
     assert error is not None
 
@@ -22,7 +22,7 @@ def test_pattern_that_re2_cannot_parse_is_rejected(pattern: str) -> None:
     ["^[ah]1", "(?i)A", "a(?i)b", r"\pL+", r"\z", "[[:alpha:]]+", "(?P<n>a)", r"\\1", r"\Q(\E", ""],
 )
 def test_a_pattern_of_re2_is_allowed(pattern: str) -> None:
-    error = patterns.pattern_error(pattern)
+    error = CelEvaluator().compile_error(f"device.driver.matches(r'{pattern}')")
 
     assert error is None
 

@@ -25,23 +25,10 @@ ORDERED = (
     "1.10.0",
     "2.0.0",
 )
-MALFORMED = {
-    "": "version string empty",
-    "1": "no major.minor.patch elements found",
-    "1.0": "no major.minor.patch elements found",
-    "v1.0.0": 'Invalid character(s) found in major number "v1"',
-    "1.x.0": 'Invalid character(s) found in minor number "x"',
-    "1.0.0.0": 'Invalid character(s) found in patch number "0.0"',
-    "1.0.": 'Invalid character(s) found in patch number ""',
-    "01.0.0": 'major number must not contain leading zeroes "01"',
-    "1.0.0-01": 'numeric prerelease version must not contain leading zeroes "01"',
-    "1.0.0-": "prerelease version is empty",
-    "1.0.0-a..b": "prerelease version is empty",
-    "1.0.0-ä": 'prerelease version has invalid character(s) "ä"',
-    "1.0.0+": "build version is empty",
-    "1.0.0+a_b": 'build version has invalid character(s) "a_b"',
-    f"{NUMBER_MAX + 1}.0.0": f'major number "{NUMBER_MAX + 1}" is out of range',
-}
+MALFORMED = (
+    *("", "1", "1.0", "v1.0.0", "1.x.0", "1.0.0.0", "1.0.", "01.0.0", "1.0.0\n", "1.0.1\u0663"),
+    *("1.0.0-01", "1.0.0-", "1.0.0-a..b", "1.0.0-ä", "1.0.0+", "1.0.0+a_b"),
+)
 LENIENT = {
     "v1.2.3": "1.2.3",
     "v1": "1.0.0",
@@ -67,20 +54,28 @@ def test_build_metadata_does_not_affect_order() -> None:
     assert order == 0
 
 
-@pytest.mark.parametrize(("text", "reason"), MALFORMED.items())
-def test_malformed_version_is_rejected_with_the_reason(text: str, reason: str) -> None:
-    with pytest.raises(ValueError, match=f"^{re.escape(reason)}$"):
+@pytest.mark.parametrize("text", MALFORMED)
+def test_malformed_version_is_rejected(text: str) -> None:
+    with pytest.raises(ValueError, match=f'^"{re.escape(text)}" is not a semantic version'):
         parse(text)
+
+
+@pytest.mark.parametrize("form", ["{}.0.0", "1.0.{}", "1.0.0-a.{}"])
+def test_a_number_must_fit_in_64_bits(form: str) -> None:
+    parse(form.format(NUMBER_MAX))
+
+    with pytest.raises(ValueError, match="out of range"):
+        parse(form.format(NUMBER_MAX + 1))
 
 
 @pytest.mark.parametrize(("text", "expected"), LENIENT.items())
 def test_lenient_parsing_normalizes_short_versions(text: str, expected: str) -> None:
     version = parse(text, is_lenient=True)
 
-    assert version.text == expected
+    assert version == parse(expected)
 
 
 @pytest.mark.parametrize("text", ["v1-rc", "1.2+b", "", "vv1.0.0", "1.0.0.0"])
 def test_lenient_parsing_still_rejects_malformed_versions(text: str) -> None:
-    with pytest.raises(ValueError, match=r"version|number|elements"):
+    with pytest.raises(ValueError, match="is not a semantic version"):
         parse(text, is_lenient=True)
