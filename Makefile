@@ -223,11 +223,11 @@ compat-system: setup
 	@$(BIN)/python -m tests.compat.harness.prerequisites
 
 .PHONY: compat
-compat: compat-system controlplane ## Check the compatibility with every release; ARGS=0.4.0 selects one (needs Linux, openssl and Go)
+compat: compat-system controlplane ## Check the stored data of every release, and the last one's interface; ARGS=0.4.0 selects a suite (needs Linux, openssl and Go)
 	$(BIN)/python -m tests.compat $(ARGS)
 
 .PHONY: freeze
-freeze: compat-system controlplane ## Record what a new release adds, for `make compat` (needs Linux, openssl and Go)
+freeze: compat-system controlplane ## Record a new release's stored data and interface, for `make compat` (needs Linux, openssl and Go)
 	$(BIN)/python -m tests.compat.freezing
 
 .PHONY: changed

@@ -1,11 +1,6 @@
-"""What commands make of the stored data of 0.6.0. They all run in one process.
-
-Each function of `CASES` yields a check's name, its command lines by variant, and a function that
-reads the result of one. The variant `without` is the control.
-"""
+"""What commands make of the stored data of 0.6.0, as cases for `harness/command_cases.py`."""
 
 import json
-from contextlib import ExitStack
 
 from tests.compat.checks.reports import new_nodes
 from tests.compat.freezing import writers_0_6_0 as writers
@@ -27,64 +22,18 @@ from tests.compat.freezing.writers_0_6_0 import (
 )
 from tests.compat.harness.autoscaler import COMPANION_STATUS
 from tests.compat.harness.clock import timestamp
-from tests.compat.harness.fake_cluster import fake_cluster
+from tests.compat.harness.command_cases import JSON, report_of, with_and_without
 from tests.compat.harness.files import read_json
 from tests.compat.harness.objects import GPU, name_of, pending_pod, without
 from tests.compat.harness.stored_clusters import stored_objects, without_fields
-from tests.compat.harness.workspace import read_report
 
 OBSERVING = "springtide.io/observing"
 PROXY_CONFIGURATION = "springtide.io/proxy-configuration"
 PROXY_PORTS = "springtide.io/proxy-ports"
-JSON = ("-o", "json")
-
-
-class Sources:
-    """Turns objects into the arguments with which a command reads them."""
-
-    def __init__(self, workspace, clusters):
-        self._workspace = workspace
-        self._clusters = clusters
-
-    def cluster(self, items):
-        return self._clusters.enter_context(fake_cluster(self._workspace, items))
-
-    def live(self, items):
-        return ["--kubeconfig", self.cluster(items).kubeconfig]
-
-    def file(self, items):
-        return ["-f", self._workspace.list_file(items)]
-
-
-def commands(workspace, *chosen):
-    lines, readers = {}, {}
-    with ExitStack() as clusters:
-        sources = Sources(workspace, clusters)
-        for cases in chosen or CASES:
-            for check, variants, read in cases(sources):
-                readers[check] = read
-                lines |= {(check, variant): line for variant, line in variants.items()}
-        seen = {check: {} for check in readers}
-        for (check, variant), done in workspace.batch(lines, cwd=FIXTURES).items():
-            # A failure must not hide the other checks.
-            try:
-                seen[check][variant] = readers[check](done)
-            except (LookupError, RuntimeError, ValueError):
-                seen[check][variant] = {"exit": done.returncode}
-    return seen
-
-
-def report_of(done):
-    return read_report(done)[1]
 
 
 def stored_items(name):
     return read_json(FIXTURES / f"stored/{name}.json.gz")["items"]
-
-
-def with_and_without(command, source, items, field):
-    controls = {"with": items, "without": without_fields(items, field)}
-    return {name: [*command.split(), *source(each), *JSON] for name, each in controls.items()}
 
 
 def of_kind(items, kind):
@@ -140,7 +89,10 @@ def injected_again(sources):
 
     items = stored_items("injected-self-draining")
     variants = {"with": [*again("self-draining").split(), *sources.file(items), *JSON]}
-    yield "stored: inject keeps delay and until in its hook", variants, hook_waits
+    check = "stored: inject keeps delay and until in its hook"
+    yield check, variants, hook_waits
+    covered = {"with": [*variants["with"], "--drain-timeout=2m"]}
+    yield f"{check}, if the server covers the drain", covered, hook_waits
 
     # Only a hook that is known by its name gets the new timeout.
     items = stored_items("injected-signalling")
@@ -149,20 +101,6 @@ def injected_again(sources):
     variants = {"with": items, "without": foreign}
     variants = {name: [*command, *sources.file(each), *JSON] for name, each in variants.items()}
     yield "stored: inject updates the hook springtide-prestop-v1", variants, hook_parameters
-
-
-def beside_corrections(sources):
-    """A corrected check no longer counts, so these hold what was right in those of `injected_again`."""
-
-    def without_probe(done):
-        return without_fields(ports_and_containers(done), "probedPort")
-
-    for check, variants, read in injected_again(sources):
-        if read is ports_and_containers:
-            yield f"{check}, apart from the probe", variants, without_probe
-        elif read is hook_waits:
-            covered = {"with": [*variants["with"], "--drain-timeout=2m"]}
-            yield f"{check}, if the server covers the drain", covered, read
 
 
 def hook_waits(done):
@@ -182,33 +120,6 @@ def observing(sources):
         command = f"{INJECT} --proxy --config configs/{mode}.yaml"
         variants[mode] = [*command.split(), *sources.file(items), *JSON]
     yield "stored: only the mode observe keeps springtide.io/observing", variants, is_kept
-
-
-def inject_options(_sources):
-    def lines(**flags):
-        return {name: f"{INJECT} {text} -o json".split() for name, text in flags.items()}
-
-    def patched(done):
-        pod = printed_template(done)["spec"]
-        return {
-            "proxyImage": pod["initContainers"][0]["image"],
-            "sidecarCpu": pod["containers"][-1]["resources"]["requests"]["cpu"],
-            "team": of_kind(report_of(done)["items"], "Role")["metadata"]["labels"]["team"],
-        }
-
-    def has_role(done):
-        return {"exit": done.returncode, "hasRole": '"RoleBinding"' in done.stdout}
-
-    proxy = "-f inputs/chat.yaml --proxy"
-    variants = lines(light=proxy, full=f"{proxy} --config configs/active.yaml")
-    yield "objects: replicas inject --proxy", variants, objects_of
-    variants = lines(patched=f"{proxy} --patch-file inputs/patch.yaml")
-    yield "config: replicas inject --patch-file", variants, patched
-    variants = lines(plain=proxy, flagged=f"{proxy} --no-deletion-cost")
-    yield "cli: replicas inject --no-deletion-cost", variants, has_role
-    no_gauges = "-f inputs/no-gauges.yaml --server vllm"
-    variants = lines(plain=no_gauges, forced=f"{no_gauges} --force")
-    yield "cli: exit code of replicas inject --force", variants, lambda done: done.returncode
 
 
 def sidecar_marks(sources):
@@ -371,10 +282,10 @@ def node_pool(sources):
 CASES = (
     injected_again,
     observing,
-    inject_options,
     sidecar_marks,
     gang_status,
     checkpoints,
+    stated_checkpoints,
     failed_mig,
     avoided_cards,
     cleanup,

@@ -1,10 +1,10 @@
-"""What commands make of the stored data of 0.7.0. The cases have the form of `commands_0_6_0`."""
+"""What commands make of the stored data of 0.7.0, as cases for `harness/command_cases.py`."""
 
-from tests.compat.checks import why_situations
-from tests.compat.checks.commands_0_6_0 import JSON, objects_of, report_of, with_and_without
+from tests.compat.checks.commands_0_6_0 import objects_of
 from tests.compat.freezing.writers_0_6_0 import INJECT
 from tests.compat.freezing.writers_0_7_0 import CHAT, FIXTURES, TARGET_LOAD
 from tests.compat.harness.autoscaler import COMPANION_STATUS
+from tests.compat.harness.command_cases import JSON, report_of, with_and_without
 from tests.compat.harness.files import read_json
 from tests.compat.harness.stored_clusters import stored_objects, without_fields
 
@@ -37,18 +37,3 @@ def drains(sources):
     items = without_fields(stored, "budgets")
     variants = with_and_without("consolidate", sources.live, items, "scaleDown")
     yield "stored: scaleDown of only the groups that a companion drains", variants, removable
-
-
-def failing(sources):
-    def jobs(done):
-        found = report_of(done).get("failing", ())
-        return [{"job": each["why"]["job"], "pods": each["pods"]} for each in found]
-
-    variants = {}
-    for situation in (why_situations.device_container_crashes, why_situations.running):
-        objects = situation().cluster()
-        variants[situation.__name__] = ["why", "-A", *sources.file(objects), *JSON]
-    yield "json: failing in why", variants, jobs
-
-
-CASES = (target_load, drains, failing)

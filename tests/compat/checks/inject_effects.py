@@ -1,15 +1,11 @@
-"""The account, the objects and the drain time that a `replicas inject` command gives a workload.
-
-A release holds them for all of its own outputs. It holds them for a chart itself unless the
-upgrade steps name a change.
-"""
+"""The account, the objects and the drain time that a `replicas inject` command gives a workload."""
 
 import json
 from urllib.parse import parse_qsl, urlsplit
 
 from tests.compat.checks.commands_0_6_0 import hook_path, template_of
 from tests.compat.freezing.builders import api_object
-from tests.compat.harness.files import create_json, fixtures_of, read_json
+from tests.compat.harness.files import fixtures_of, read_json, write_json
 from tests.compat.harness.objects import name_of
 
 OUTPUTS = "stored/injected-charts.json.gz"
@@ -67,18 +63,18 @@ def charts_except(omitted):
 
 
 def write_outputs(workspace, path):
-    create_json(path, inject(workspace, charts_except(())))
+    write_json(path, inject(workspace, charts_except(())))
 
 
-def effects_on_charts(workspace, *omitted):
-    outputs = inject(workspace, charts_except(omitted))
+def effects_on_charts(workspace):
+    outputs = inject(workspace, charts_except(()))
     return {f"objects: inject: {key}": effects(items) for key, items in outputs.items()}
 
 
 def effects_on_outputs(workspace, fixtures, *omitted):
     stored = read_json(fixtures / OUTPUTS)
     outputs = inject(workspace, {key: stored[key] for key in charts_except(omitted)})
-    prefix = f"objects: inject on the output of {fixtures.name}"
+    prefix = f"stored: inject on the output of {fixtures.name}"
     return {f"{prefix}: {key}": effects(items) for key, items in outputs.items()}
 
 

@@ -13,7 +13,7 @@ READS = "the library reads status, records, values, members and lock"
 
 def run_library(workspace, mode, store="kubernetes", **placeholders):
     config = workspace.configure(fixtures_of("0.1.0.post1"), f"library-{store}", **placeholders)
-    return workspace.program("0.1.0.post1/uses_replicas.py", mode, config)
+    return workspace.program("uses_replicas.py", mode, config)
 
 
 def library_reads_kubernetes(workspace, fixtures):

@@ -27,11 +27,6 @@ def live_fields(workspace, cluster, *arguments):
     return {"exit": code, "fields": shape(report, EXACT)}
 
 
-def exit_code(workspace, fixtures, case):
-    done = workspace.springtide(*case.split(), cwd=fixtures)
-    return {f"json: exit code of {case}": done.returncode}
-
-
 def replicas_manifest(workspace, fixtures, config):
     """Only that the file is still read; what is printed may improve."""
     case = f"replicas manifest --config configs/{config}.yaml -n game -l app=chat"
@@ -43,7 +38,7 @@ def replicas_manifest(workspace, fixtures, config):
 def opens_whole(workspace, fixtures, name):
     """A snapshot of a stored snapshot has all of its objects."""
     copy = workspace.new_path(name)
-    done = workspace.springtide("snapshot", fixtures / "stored" / name, "-o", copy)
+    done = workspace.springtide("snapshot", fixtures / "stored" / name, "--output-file", copy)
     items = read_json(copy)["items"] if done.returncode == 0 else []
     return {f"stored: {name} opens whole": dict(Counter(item["kind"] for item in items))}
 
@@ -57,3 +52,40 @@ def csv_columns(text):
 def new_nodes(report):
     """How many nodes a plan adds."""
     return sum(group["sizeAfter"] - group["sizeBefore"] for group in report["groups"])
+
+
+def verdicts(workspace, fixtures, case):
+    def by_job(entries):
+        found = {}
+        for entry in entries:
+            victims = shape(entry.get("victims", []), exact=("pods", "devices"))
+            found[entry["job"]] = {"verdict": entry["verdict"], "victims": victims}
+        return found
+
+    code, report = run_case(workspace, fixtures, case)
+    waiting = (report.get("waiting") or {}).get("jobs", ())
+    return {
+        check_name(case): {"exit": code, "jobs": by_job(report["jobs"]), "waiting": by_job(waiting)}
+    }
+
+
+def planned_nodes(workspace, fixtures, case):
+    """Only their numbers: whether a pod that has waited is a success depends on the autoscaler."""
+    _, report = run_case(workspace, fixtures, case)
+    added = new_nodes(report)
+    upcoming = sum(len(group.get("upcoming", ())) for group in report["groups"])
+    return {check_name(case): {"added": added, "upcoming": upcoming}}
+
+
+def overdue(workspace, fixtures, case):
+    """An autoscaler refuses to scale up, in a Normal event; or no operator acts on a job."""
+    code, report = run_case(workspace, fixtures, case)
+    step = report["jobs"][0].get("overdue") or {}
+    return {
+        check_name(case): {
+            "exit": code,
+            "role": step.get("role"),
+            "fields": shape(step),
+            "quotesEvent": "trigger scale-up" in step.get("message", ""),
+        }
+    }

@@ -5,15 +5,15 @@ import importlib
 import inspect
 import re
 
-from tests.compat.harness.files import ROOT, create_json
+from tests.compat.harness.files import ROOT, write_json
 
 
-def write_api_names(_workspace, path) -> None:
+def write_api_names(path) -> None:
     table = (ROOT / "docs/reference/python-api.md").read_text("utf-8").partition("## ")[0]
     names = {}
     for module in re.findall(r"`(springtide[.\w]+)`", table):
         names[module] = sorted(public_names(importlib.import_module(module)))
-    create_json(path, names)
+    write_json(path, names)
 
 
 def public_names(module) -> set[str]:

@@ -8,7 +8,7 @@ data is then trimmed to an upgrade in progress: `chat-0` is being replaced, `cha
 from tests.compat.checks.library import run_library
 from tests.compat.harness.etcd import empty_etcd, read_all
 from tests.compat.harness.fake_cluster import fake_cluster
-from tests.compat.harness.files import create_json
+from tests.compat.harness.files import write_json
 from tests.compat.harness.objects import bound_pod, without
 from tests.compat.harness.stored_clusters import store_objects
 
@@ -36,7 +36,7 @@ def write_etcd_store(workspace, path) -> None:
         assert not fault, fault
         pairs = read_all(etcd)
     gone = ("chat-0-0", "chat-2-0")
-    create_json(path, {key: value for key, value in pairs.items() if not key.endswith(gone)})
+    write_json(path, {key: value for key, value in pairs.items() if not key.endswith(gone)})
 
 
 def member_pod(index) -> dict:

@@ -9,7 +9,7 @@ from tests.compat.harness.autoscaler import COMPANION_STATUS, run_autoscaler, ru
 from tests.compat.harness.clock import DAY_S, timestamp, until
 from tests.compat.harness.etcd import empty_etcd, read_all
 from tests.compat.harness.fake_cluster import fake_cluster
-from tests.compat.harness.files import ROOT, create_json, fixtures_of
+from tests.compat.harness.files import ROOT, fixtures_of, write_json
 from tests.compat.harness.objects import (
     GPU,
     bound_pod,
@@ -72,7 +72,7 @@ def inject(workspace, source, *flags):
 def write_injected(workspace, path, flags=()):
     done = inject(workspace, "inputs/chat.yaml", *flags)
     assert done.returncode == 0, done.stderr
-    create_json(path, json.loads(done.stdout))
+    write_json(path, json.loads(done.stdout))
 
 
 def write_victim(workspace, path):
@@ -110,7 +110,7 @@ def write_etcd_victim(workspace, path):
             assert until(lambda: round_of(leader).get("current") == 3)
             order_scale_down(leader)
             pairs = read_all(etcd)
-    create_json(path, {key: value for key, value in pairs.items() if "chat-1" not in key})
+    write_json(path, {key: value for key, value in pairs.items() if "chat-1" not in key})
 
 
 def order_scale_down(leader):

@@ -12,7 +12,7 @@ from tests.compat.freezing.writers_0_5_0 import GANG_SCHEDULER, deployment_pod, 
 from tests.compat.harness.autoscaler import COMPANION_STATUS, run_companion, settle
 from tests.compat.harness.clock import timestamp, until
 from tests.compat.harness.fake_cluster import fake_cluster
-from tests.compat.harness.files import create_json, fixtures_of, read_json
+from tests.compat.harness.files import fixtures_of, read_json, write_json
 from tests.compat.harness.loopback import serving
 from tests.compat.harness.objects import (
     GPU,
@@ -57,7 +57,7 @@ INJECT_FLAGS = {
 def write_injected(workspace, path, name):
     source = "nim" if name == "signalling" else "chat"
     case = f"{INJECT} -f inputs/{source}.yaml {INJECT_FLAGS[name]}"
-    create_json(path, workspace.report(*case.split(), cwd=FIXTURES)[1])
+    write_json(path, workspace.report(*case.split(), cwd=FIXTURES)[1])
 
 
 def start_deletion(cluster, name):
@@ -308,7 +308,7 @@ def write_groups(workspace, path):
     """The output of `groups` for that NodePool and a companion that has published no groups."""
     items = without_fields(stored_objects(FIXTURES, "node-pool"), "groups")
     with fake_cluster(workspace, items) as cluster:
-        create_json(path, workspace.report("groups", "--kubeconfig", cluster.kubeconfig)[1])
+        write_json(path, workspace.report("groups", "--kubeconfig", cluster.kubeconfig)[1])
 
 
 WRITERS = {

@@ -17,7 +17,7 @@ from tests.compat.freezing.writers_0_6_0 import (
 )
 from tests.compat.harness.autoscaler import COMPANION_STATUS, run_companion
 from tests.compat.harness.fake_cluster import fake_cluster
-from tests.compat.harness.files import create_json, fixtures_of
+from tests.compat.harness.files import fixtures_of, write_json
 from tests.compat.harness.objects import GPU, bound_pod, owner_reference
 from tests.compat.harness.servers import run_gang
 from tests.compat.harness.stored_clusters import store_objects
@@ -29,7 +29,7 @@ CARD_MIB = 20000
 
 
 def write_injected(workspace, path):
-    create_json(path, workspace.report(*f"{INJECT} {TARGET_LOAD}".split(), "-f", CHAT)[1])
+    write_json(path, workspace.report(*f"{INJECT} {TARGET_LOAD}".split(), "-f", CHAT)[1])
 
 
 def wait_for_records(cluster, text):

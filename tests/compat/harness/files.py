@@ -6,6 +6,7 @@ from pathlib import Path
 
 SUITE = Path(__file__).resolve().parents[1]
 ROOT = SUITE.parents[1]
+BASELINE = SUITE / "fixtures/interface"
 
 
 def fixtures_of(version: str) -> Path:
@@ -19,10 +20,8 @@ def read_json(path: Path):
     return json.loads(data)
 
 
-def create_json(path: Path, value) -> None:
-    """Write a new file; fail if it exists."""
+def write_json(path: Path, value) -> None:
     data = json.dumps(value, indent=1, sort_keys=True).encode() + b"\n"
     if path.suffix == ".gz":
         data = gzip.compress(data, mtime=0)
-    with path.open("xb") as file:
-        file.write(data)
+    path.write_bytes(data)

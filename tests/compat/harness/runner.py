@@ -1,4 +1,4 @@
-"""Run jobs in parallel, each once, however many releases share it."""
+"""Run jobs in parallel, each once, however many suites share it."""
 
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor

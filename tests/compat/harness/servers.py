@@ -1,6 +1,6 @@
 """Start servers from a release's frozen configurations.
 
-A release's `routes.json` has an entry for each server: its `command`, its `tls` (true, or
+The baseline's `routes.json` has an entry for each server: its `command`, its `tls` (true, or
 "mutual"), the path that shows that it is `up`, the `routes` of its main port, and the `pages` of
 its metrics port.
 """
@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from tests.compat.harness.files import read_json
+from tests.compat.harness.files import BASELINE, read_json
 from tests.compat.harness.loopback import Endpoint, free_endpoint
 from tests.compat.harness.workspace import SPRINGTIDE, TOKEN
 
@@ -21,8 +21,8 @@ class Endpoints(NamedTuple):
     pages: Endpoint
 
 
-def server_entry(fixtures, name) -> dict:
-    return read_json(fixtures / "routes.json")[name]
+def server_entry(name) -> dict:
+    return read_json(BASELINE / "routes.json")[name]
 
 
 def endpoint_for(workspace, entry) -> Endpoint:
@@ -38,7 +38,7 @@ def endpoint_for(workspace, entry) -> Endpoint:
 @contextmanager
 def run_server(workspace, fixtures, name, *arguments, adds_token=False, **placeholders):
     """With `adds_token`, a sidecar gets `process.tokenFile`, the upgrade step for its overrides."""
-    entry = server_entry(fixtures, name)
+    entry = server_entry(name)
     main, pages = endpoint_for(workspace, entry), free_endpoint()
     config = workspace.configure(
         fixtures, name, MAIN=main.address, PAGES=pages.address, **placeholders

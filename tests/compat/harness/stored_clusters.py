@@ -5,7 +5,7 @@ import re
 from datetime import datetime, timedelta
 
 from tests.compat.harness.clock import DAY_S, now_s
-from tests.compat.harness.files import create_json, read_json
+from tests.compat.harness.files import read_json, write_json
 from tests.compat.harness.objects import name_of
 
 UNIX_TIME = re.compile(r"\b1\d{9}\b")
@@ -56,4 +56,4 @@ def stored_check(subject, omitted):
 def store_objects(path, items, omitted_kinds=("Event", "Lease")) -> None:
     """The leader's Lease is left out by default, because an upgrade releases it."""
     kept = [item for item in items if item["kind"] not in omitted_kinds]
-    create_json(path, {"savedAt": int(now_s()), "items": kept})
+    write_json(path, {"savedAt": int(now_s()), "items": kept})

@@ -11,7 +11,7 @@ from pathlib import Path
 
 from tests.compat.harness import stub
 from tests.compat.harness.clock import COMMAND_TIMEOUT_S, until
-from tests.compat.harness.files import SUITE, create_json
+from tests.compat.harness.files import SUITE, write_json
 from tests.compat.harness.loopback import serving
 from tests.compat.harness.objects import object_list
 
@@ -51,7 +51,7 @@ class Workspace:
 
     def list_file(self, items) -> Path:
         path = self.new_path("objects.json")
-        create_json(path, object_list(items))
+        write_json(path, object_list(items))
         return path
 
     def kubeconfig(self, url: str) -> Path:

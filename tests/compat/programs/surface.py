@@ -1,10 +1,9 @@
-"""Print the installed package's surface as JSON. Argument: the folder of a release's fixtures.
+"""Print the installed package's surface as JSON. Argument: the file with the public Python names.
 
 This runs in a process of its own, because it imports every module and patches click.
 """
 
 import enum
-import gzip
 import importlib
 import importlib.metadata
 import inspect
@@ -38,13 +37,8 @@ DOCUMENT_DEPTH_MAX = 8
 
 
 def main():
-    fixtures = Path(sys.argv[1])
     surface = {"fields": describe_kinds()}
-    # Only 0.1.0 holds its internal modules.
-    modules_file = fixtures / "modules.json.gz"
-    if modules_file.exists():
-        surface["modules"] = resolve_names(json.loads(gzip.decompress(modules_file.read_bytes())))
-    surface["api"] = describe_api(json.loads((fixtures / "api-names.json").read_text()))
+    surface["api"] = describe_api(json.loads(Path(sys.argv[1]).read_text()))
     surface["cli"] = dict(describe_commands(root_command(), "springtide"))
     json.dump(surface, sys.stdout)
 
@@ -259,18 +253,6 @@ def document_fields(hint, depth=0):
         else:
             facts |= document_fields(argument, depth)
     return facts
-
-
-def resolve_names(names_by_module):
-    """Aliases of moved modules and names cannot be listed, so each released one is looked up."""
-    resolved = {}
-    for path, names in names_by_module.items():
-        try:
-            module = importlib.import_module(path)
-        except ImportError:
-            continue
-        resolved[path] = {name: 1 for name in names if hasattr(module, name)}
-    return resolved
 
 
 if __name__ == "__main__":

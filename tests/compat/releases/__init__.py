@@ -1,4 +1,4 @@
-"""The releases, oldest first."""
+"""The releases whose stored data must open, oldest first."""
 
 from tests.compat.releases import (
     v0_1_0,

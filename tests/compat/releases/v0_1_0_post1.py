@@ -1,4 +1,4 @@
-"""The checks of 0.1.0.post1, which every later release shares.
+"""The stored data of 0.1.0.post1.
 
 Its snapshots are of the examples with their names. `stored/groups.yaml` is the output of `groups`
 for the anonymized `eks-gpu`, and `stored/profile.yaml` was captured from `spread-out`.
@@ -9,12 +9,8 @@ import re
 import subprocess
 from pathlib import Path
 
-from tests.compat.checks.chart import chart
 from tests.compat.checks.library import library_reads_etcd, library_reads_kubernetes, run_library
 from tests.compat.checks.reports import live_fields, opens_whole, replicas_manifest, report_fields
-from tests.compat.checks.routes import call_routes
-from tests.compat.checks.surface import surface
-from tests.compat.checks.ui import run_ui
 from tests.compat.harness.autoscaler import no_schedule_taints, run_autoscaler, settle, target_size
 from tests.compat.harness.clock import until
 from tests.compat.harness.fake_cluster import fake_cluster
@@ -22,6 +18,7 @@ from tests.compat.harness.files import fixtures_of
 from tests.compat.harness.metrics import metrics_of, parse_metrics, sample
 from tests.compat.harness.objects import CHIPS, name_of, rank_pod, shared_gpu_pod, without
 from tests.compat.harness.release import Release, job
+from tests.compat.harness.routes import call_routes
 from tests.compat.harness.servers import run_gang, run_server, server_entry
 from tests.compat.harness.shapes import EXACT, shape
 from tests.compat.harness.stored_clusters import stored_objects
@@ -36,16 +33,6 @@ REPORTS = (
     "plan stored/eks-gpu.anonymised.json.gz --groups stored/groups.yaml",
     "profile check stored/profile.yaml inputs/spread-out.json.gz",
     "profile list stored/profile.yaml",
-    "plan inputs/card-memory.json.gz",
-    "plan inputs/gang.json.gz",
-    "why -f inputs/card-memory.json.gz",
-    "why -f inputs/gang.json.gz",
-    "headroom inputs/card-memory.json.gz",
-    "replay inputs/spread-out.json.gz",
-    "consolidate inputs/spread-out.json.gz",
-    "gang simulate inputs/tidal.json.gz --days 1",
-    "groups inputs/card-memory.json.gz",
-    "bench openb --nodes inputs/nodes.csv --pods inputs/pods.csv --seeds 42 --workers 1 --policy bestfit",
 )
 SNAPSHOTS = ("cheapest-mix", "device-claims", "super-pod", "eks-gpu.anonymised")
 TRAIN_PODS = ("train-0", "train-1", "train-2")
@@ -85,7 +72,7 @@ def gang_run(workspace):
             is_released = until(lambda: "grown-0" not in nodes())
             taken = chips("serve-0") | chips("serve-1")
             ranks = {name: nodes().get(name) for name in TRAIN_PODS}
-            return call_routes(FIXTURES, "gang run", main) | {
+            return call_routes("gang run", main) | {
                 "stored: gang status ConfigMap": status,
                 "stored: gang cache returns each rank to its node": ranks,
                 "stored: chips in a bound pod's annotations stay taken": len(taken),
@@ -115,9 +102,9 @@ def gang_volcano(workspace):
 
         until(lambda: post("prioritize").get("nodeScore"))
         scored = {pod: list(post("prioritize", pod).get("nodeScore", ())) for pod in TRAIN_PODS}
-        seen = call_routes(FIXTURES, "gang volcano", main, pages)
+        seen = call_routes("gang volcano", main, pages)
         fields = {}
-        for route in server_entry(FIXTURES, "gang volcano")["routes"]:
+        for route in server_entry("gang volcano")["routes"]:
             if route.startswith("POST"):
                 verb = route.split("/")[1]
                 fields[verb] = dict.fromkeys(post(verb), 1)
@@ -142,7 +129,7 @@ def autoscaler_kwok(workspace):
             pools = sorted(node["metadata"]["labels"]["pool"] for node in cluster.all("Node"))
             taints = no_schedule_taints(cluster)
             backoff = sample(autoscaler, "cluster_autoscaler_node_group_backoff_status", "l4")
-            return call_routes(FIXTURES, "autoscaler", autoscaler) | {
+            return call_routes("autoscaler", autoscaler) | {
                 "config: autoscaler starts from its kwok files": True,
                 "stored: autoscaler status ConfigMap": status,
                 "stored: a backoff is resumed": {"nodes": pools, "backoff": backoff},
@@ -207,15 +194,15 @@ def extender(workspace):
         seen["json: doctor"] = {
             fact: 1 for fact in facts if "=" not in fact or fact.count(".") == 1
         }
-        return seen | call_routes(FIXTURES, "extender", server.main, server.pages)
+        return seen | call_routes("extender", server.main, server.pages)
 
 
 def stateless_server(workspace, name):
     with run_server(workspace, FIXTURES, name) as (main, pages):
-        seen = call_routes(FIXTURES, name, main, pages)
+        seen = call_routes(name, main, pages)
         if name == "simulation":
             seen["program: springtide.client"] = workspace.program(
-                "0.1.0.post1/uses_client.py", main.url, workspace.certificate, workspace.key
+                "uses_client.py", main.url, workspace.certificate, workspace.key
             )
         return seen | {
             f"config: {name} starts from its file": True,
@@ -239,7 +226,7 @@ def executor(workspace):
         with run_server(workspace, FIXTURES, "executor", STATE=state) as (main, _):
             until(lambda: sample(main, "hpa_executor_observed") in (0, 1, 2))
             status = main.get("/v1/status").text
-            return call_routes(FIXTURES, "executor", main) | {
+            return call_routes("executor", main) | {
                 "config: executor starts from its file": True,
                 "metrics: executor": metrics_of(main),
                 "stored: executor's applied.json": APPLIED_GENERATION in status,
@@ -282,13 +269,8 @@ def sidecar(workspace):
             "json: replicas members": paths(facts("members")),
             "config: member starts from its file": True,
             # Last, because one of the routes shuts the member down.
-            **call_routes(FIXTURES, "member", main, pages),
+            **call_routes("member", main, pages),
         }
-
-
-def library_in_memory(workspace):
-    owners, _, page = run_library(workspace, "memory").partition("\n")
-    return {"program: springtide.replicas": owners, "metrics: leading member": parse_metrics(page)}
 
 
 def library_serves(workspace):
@@ -302,19 +284,9 @@ def library_serves(workspace):
     }
 
 
-def ui(workspace):
-    with run_ui(workspace) as call:
-        return {
-            "http: ui GET /": call("/"),
-            "http: ui GET /events": call("/events"),
-            "http: ui GET /what-if": call("/what-if?size=gpu%3D1,gpumem%3D16384&count=2"),
-        }
-
-
 RELEASE = Release(
     version="0.1.0.post1",
-    own_jobs=[
-        job(surface, FIXTURES),
+    jobs=[
         job(gang_run),
         job(library_reads_kubernetes, FIXTURES),
         job(library_serves),
@@ -324,12 +296,9 @@ RELEASE = Release(
         job(gang_volcano),
         job(extender),
         job(sidecar),
-        job(library_in_memory),
         job(executor),
-        job(ui),
         job(library_reads_etcd, FIXTURES),
         *(job(stateless_server, name) for name in ("simulation", "adapter", "guard")),
-        job(chart),
         *(job(opens_whole, FIXTURES, f"{name}.json.gz") for name in SNAPSHOTS),
         *(job(report_fields, FIXTURES, case) for case in REPORTS),
         job(report_fields, FIXTURES, "gang plan stored/super-pod.json.gz", "previousNode"),

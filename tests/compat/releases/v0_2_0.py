@@ -1,4 +1,4 @@
-"""The checks of 0.2.0.
+"""The stored data of 0.2.0.
 
 Its snapshots are of the examples with their names, and of `inputs/lossy.yaml`.
 `stored/groups.yaml` is the output of `groups` for `eks-gpu` with `stored/aws.json`.
@@ -8,15 +8,10 @@ import json
 
 from tests.compat.checks.library import library_reads_etcd, library_reads_kubernetes
 from tests.compat.checks.reports import (
-    csv_columns,
-    exit_code,
     live_fields,
     opens_whole,
     report_fields,
 )
-from tests.compat.checks.routes import call_routes
-from tests.compat.checks.surface import surface
-from tests.compat.checks.ui import run_ui
 from tests.compat.harness.autoscaler import (
     QUICK_SCALE_DOWN,
     REQUESTS_AND_BUFFERS,
@@ -41,7 +36,6 @@ from tests.compat.harness.release import Release, job
 from tests.compat.harness.servers import run_gang, run_server
 from tests.compat.harness.stored_clusters import stored_objects
 from tests.compat.harness.workspace import copy_writable
-from tests.compat.releases import v0_1_0_post1
 
 FIXTURES = fixtures_of("0.2.0")
 # Each with the fields whose values are held too.
@@ -51,12 +45,8 @@ REPORTS = {
         "price",
         "idlePrice",
     ],
-    "usage inputs/job-check.json.gz --by queue": ["devices"],
-    "usage ../0.1.0.post1/inputs/card-memory.json.gz": ["memoryMib"],
-    "why -f inputs/job-check.json.gz -f inputs/jobs": ["verdict"],
     "why -f stored/job-check.anonymised.json.gz": ["verdict"],
     "plan stored/job-check.anonymised.json.gz": [],
-    "plan inputs/eks-gpu.json.gz inputs/demand.yaml": [],
     "plan inputs/gke-gpu.json.gz --groups stored/gcloud.json": [],
     "plan inputs/aks-gpu.json.gz --groups stored/az.json": [],
     "groups inputs/eks-gpu.json.gz stored/aws.json": ["minSize", "maxSize"],
@@ -64,12 +54,6 @@ REPORTS = {
     "plan stored/lossy.anonymised.json.gz": [],
     "consolidate inputs/eks-gpu.json.gz --prices stored/prices.csv --allow-incomplete": [],
 }
-EXIT_CODES = (
-    "why -f inputs/job-check.json.gz -f inputs/jobs/finetune.yaml --allow-scale-up",
-    "why -f inputs/job-check.json.gz -f inputs/jobs/sweep.yaml --allow-scale-up",
-    "why -f inputs/job-check.json.gz -f inputs/jobs/sweep.yaml --allow-waiting",
-    "why -f inputs/job-check.json.gz -f inputs/jobs/train.yaml --allow-waiting",
-)
 DELETION_COST = "controller.kubernetes.io/pod-deletion-cost"
 
 
@@ -123,7 +107,7 @@ def bookings(workspace):
             settle(autoscaler, has_acted)
             sizes = pool_sizes(cluster)
             request = cluster.get("ProvisioningRequest", "job")
-            return call_routes(FIXTURES, "autoscaler", autoscaler) | {
+            return {
                 "stored: published groups, version 1": growth,
                 "stored: status of requests and buffers": status,
                 "stored: a booking keeps its nodes and its start": {
@@ -298,12 +282,6 @@ def inference(workspace):
         }
 
 
-def what_if(workspace):
-    manifest = (FIXTURES / "inputs/what-if.yaml").read_bytes()
-    with run_ui(workspace) as call:
-        return {"http: ui POST /what-if": call("/what-if", manifest)}
-
-
 def pseudonyms(workspace):
     """The same key gives the same pseudonyms in later snapshots."""
     path = workspace.new_path("keyed.json.gz")
@@ -313,18 +291,9 @@ def pseudonyms(workspace):
     return {"stored: pseudonyms under a key": {name_of(item): item["kind"] for item in items}}
 
 
-def usage_csv(workspace, by):
-    done = workspace.springtide(
-        "usage", "inputs/job-check.json.gz", "--by", by, "-o", "csv", cwd=FIXTURES
-    )
-    return {f"csv: usage --by {by}": csv_columns(done.stdout)}
-
-
 RELEASE = Release(
     version="0.2.0",
-    extends=v0_1_0_post1.RELEASE,
-    own_jobs=[
-        job(surface, FIXTURES),
+    jobs=[
         job(bookings),
         job(learned),
         job(failed_gang),
@@ -333,14 +302,11 @@ RELEASE = Release(
         job(library_reads_kubernetes, FIXTURES),
         job(inference),
         job(executor),
-        job(what_if),
         job(many_groups),
         job(pseudonyms),
         job(library_reads_etcd, FIXTURES),
         job(opens_whole, FIXTURES, "job-check.anonymised.json.gz"),
         job(opens_whole, FIXTURES, "lossy.anonymised.json.gz"),
         *(job(report_fields, FIXTURES, case, *exact) for case, exact in REPORTS.items()),
-        *(job(exit_code, FIXTURES, case) for case in EXIT_CODES),
-        *(job(usage_csv, by) for by in ("namespace", "workload", "queue", "node", "model")),
     ],
 )

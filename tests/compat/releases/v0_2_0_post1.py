@@ -1,6 +1,6 @@
-"""The checks of 0.2.0.post1. The kinds of causes and advice are not held."""
+"""The stored data of 0.2.0.post1. The kinds of causes and advice are not held."""
 
-from tests.compat.checks.reports import check_name, run_case
+from tests.compat.checks.reports import planned_nodes, verdicts
 from tests.compat.harness.autoscaler import pool_sizes, run_autoscaler, settle
 from tests.compat.harness.clock import until
 from tests.compat.harness.fake_cluster import fake_cluster
@@ -9,9 +9,7 @@ from tests.compat.harness.metrics import metrics_of, sample
 from tests.compat.harness.objects import GPU, claim_pod, pending_pod, pod_for_pool
 from tests.compat.harness.release import Release, job
 from tests.compat.harness.servers import run_server
-from tests.compat.harness.shapes import EXACT, shape
 from tests.compat.harness.stored_clusters import stored_objects
-from tests.compat.releases import v0_2_0
 
 FIXTURES = fixtures_of("0.2.0.post1")
 VERDICTS = (
@@ -29,53 +27,7 @@ VERDICTS = (
     "why -f stored/no-plugin.anonymised.json.gz",
     # Volcano's fair share decides.
     "why -f stored/volcano.anonymised.json.gz",
-    "why -f inputs/preemption.yaml",
-    "why -f inputs/preemption.yaml --allow-preemption",
-    "why -f inputs/preemption.yaml --allow-scale-up",
-    "why -f inputs/preemption.yaml --allow-waiting",
-    "why -f inputs/kueue-preemption.json.gz --allow-preemption",
-    "why -f ../0.2.0/inputs/job-check.json.gz -f inputs/manifests.yaml",
 )
-
-
-def verdicts(workspace, case):
-    def by_job(entries):
-        found = {}
-        for entry in entries:
-            victims = shape(entry.get("victims", []), exact=("pods", "devices"))
-            found[entry["job"]] = {"verdict": entry["verdict"], "victims": victims}
-        return found
-
-    code, report = run_case(workspace, FIXTURES, case)
-    waiting = (report.get("waiting") or {}).get("jobs", ())
-    return {
-        check_name(case): {"exit": code, "jobs": by_job(report["jobs"]), "waiting": by_job(waiting)}
-    }
-
-
-def planned_nodes(workspace, case):
-    """Only their numbers: whether a pod that has waited is a success depends on the autoscaler."""
-    _, report = run_case(workspace, FIXTURES, case)
-    added = sum(group["sizeAfter"] - group["sizeBefore"] for group in report["groups"])
-    upcoming = sum(len(group.get("upcoming", ())) for group in report["groups"])
-    return {check_name(case): {"added": added, "upcoming": upcoming}}
-
-
-def filtered_usage(workspace):
-    case = "usage inputs/preemption.yaml -n ml -l team=a"
-    code, report = run_case(workspace, FIXTURES, case)
-    devices = {each["name"]: each["devices"] for each in report["namespaces"]}
-    return {check_name(case): {"exit": code, "devices": devices}}
-
-
-def manifest_without_metrics_api(workspace):
-    case = (
-        "replicas manifest --config ../0.1.0.post1/configs/replicas-echo.yaml"
-        " -n game -l app=chat --metrics-api none"
-    )
-    code, report = run_case(workspace, FIXTURES, case)
-    has_hpa = any(fact.endswith("kind=HorizontalPodAutoscaler") for fact in shape(report, EXACT))
-    return {"config: replicas manifest --metrics-api none": {"exit": code, "hasHpa": has_hpa}}
 
 
 def ssd_pod(pool):
@@ -150,16 +102,12 @@ def member(workspace):
 
 RELEASE = Release(
     version="0.2.0.post1",
-    extends=v0_2_0.RELEASE,
-    own_jobs=[
+    jobs=[
         job(learned),
         job(unjudged_node),
         job(member),
-        job(filtered_usage),
-        job(manifest_without_metrics_api),
-        *(job(verdicts, case) for case in VERDICTS),
+        *(job(verdicts, FIXTURES, case) for case in VERDICTS),
         # The cluster with time slices, and the NodeOverlay of inputs/overlay.yaml.
-        job(planned_nodes, "plan stored/overlay.json.gz"),
-        job(planned_nodes, "plan inputs/node-is-starting.json.gz"),
+        job(planned_nodes, FIXTURES, "plan stored/overlay.json.gz"),
     ],
 )

@@ -1,29 +1,21 @@
-"""The checks of 0.3.0.
+"""The stored data of 0.3.0.
 
 In the stored cluster `marks`, Kueue's requests have booked the nodes of the pools `booked`, `used`
 and `ended`, and a buffer holds that of `spare`. The buffer `typo` has an invalid reference, a pod
 without a controller pins a node, and the two nodes of `local` have a pod with an emptyDir each.
 """
 
-import re
-from urllib.parse import unquote
-
-from tests.compat.checks.reports import check_name, run_case
-from tests.compat.checks.routes import call_routes
+from tests.compat.checks.reports import check_name, overdue, run_case
 from tests.compat.harness.autoscaler import REQUESTS_AND_BUFFERS, run_autoscaler, settle
-from tests.compat.harness.clock import until
 from tests.compat.harness.fake_cluster import fake_cluster
 from tests.compat.harness.files import fixtures_of
-from tests.compat.harness.loopback import Endpoint, serving
 from tests.compat.harness.metrics import metrics_of, sample
 from tests.compat.harness.objects import owner_reference, provisioning_request, shared_gpu_pod
 from tests.compat.harness.release import Release, job
+from tests.compat.harness.routes import call_routes
 from tests.compat.harness.servers import endpoint_for, run_server, server_entry
 from tests.compat.harness.shapes import shape
 from tests.compat.harness.stored_clusters import stored_objects
-from tests.compat.harness.stub import query_result
-from tests.compat.harness.workspace import SPRINGTIDE
-from tests.compat.releases import v0_2_0_post1
 
 FIXTURES = fixtures_of("0.3.0")
 BOOKING = "springtide.io/booking"
@@ -129,97 +121,17 @@ def extender(workspace):
             "oldObject": pod,
         },
     }
-    private = endpoint_for(workspace, server_entry(FIXTURES, "extender"))
+    private = endpoint_for(workspace, server_entry("extenderBindAddress"))
     with fake_cluster(workspace, []) as cluster:
         flags = ("--kubeconfig", cluster.kubeconfig)
         with run_server(workspace, FIXTURES, "extender", *flags, PRIVATE=private.address) as server:
             response = server.main.post("/webhook", review).json()["response"]
-            return call_routes(FIXTURES, "extender", private, label="extenderBindAddress") | {
+            return call_routes("extenderBindAddress", private) | {
                 "http: the webhook passes a permitted update unchanged": {
                     "allowed": response["allowed"],
                     "isPatched": bool(response.get("patch")),
                 }
             }
-
-
-def overdue(workspace, case):
-    """An autoscaler refuses to scale up, in a Normal event; or no operator acts on a job."""
-    code, report = run_case(workspace, FIXTURES, case)
-    step = report["jobs"][0].get("overdue") or {}
-    return {
-        check_name(case): {
-            "exit": code,
-            "role": step.get("role"),
-            "fields": shape(step),
-            "quotesEvent": "trigger scale-up" in step.get("message", ""),
-        }
-    }
-
-
-def waste(workspace):
-    """One pod runs, one crashes, a node is empty, and another is not ready."""
-    case = "usage inputs/waste.json.gz --prices inputs/prices.csv"
-    code, report = run_case(workspace, FIXTURES, case)
-    by_kind = {}
-    for entry in report["waste"]:
-        by_kind[entry["kind"]] = {key: entry[key] for key in ("owner", "cost", "nodes")}
-    return {
-        check_name(case): {
-            "exit": code,
-            "bill": report["bill"],
-            "fields": shape(report["waste"]),
-            "waste": by_kind,
-        }
-    }
-
-
-def prometheus(path, metric):
-    """Serve one series to every query for this metric under this path."""
-    series = {"metric": {"UUID": "GPU-0", "namespace": "t", "pod": "runs-0"}, "value": [0, "1"]}
-
-    def respond(request):
-        asked = unquote(request.path + request.body)
-        is_match = asked.startswith(path) and metric in asked
-        request.reply(200, query_result([series] if is_match else []))
-
-    return serving(respond)
-
-
-def measured_usage(workspace, url, flags):
-    """Only the fields are held, and that the series is found and given to its pod."""
-    case = f"usage inputs/waste.json.gz {flags}"
-    code, report = run_case(workspace, FIXTURES, case, KUBECONFIG=str(workspace.kubeconfig(url)))
-    measured = report.get("measured", {})
-    is_used = {}
-    for entry in (*measured.get("namespaces", ()), *measured.get("workloads", ())):
-        if entry["allocatedHours"]:
-            is_used[entry["name"]] = entry["usedHours"] > 0
-    return {"exit": code, "fields": shape(measured), "measured": is_used}
-
-
-def measured_by_url(workspace):
-    with prometheus("/prefix/api/v1/", "busy_ratio") as url:
-        flags = f"--prometheus {url}/prefix --prometheus-window 1h --prometheus-query busy_ratio"
-        return {"json: usage --prometheus with a URL": measured_usage(workspace, url, flags)}
-
-
-def measured_by_service(workspace):
-    proxy = "/api/v1/namespaces/monitoring/services/prom:9090/proxy/api/v1/"
-    with prometheus(proxy, "DCGM_FI_DEV_GPU_UTIL") as url:
-        flags = "--prometheus monitoring/prom:9090"
-        return {"json: usage --prometheus with a Service": measured_usage(workspace, url, flags)}
-
-
-def moves(workspace):
-    """Two nodes are half used, and a pod waits for a whole one. Which is emptied is not held."""
-    case = "plan inputs/half-used.json.gz"
-    _, report = run_case(workspace, FIXTURES, case)
-    found = report.get("moves", {})
-    starting = []
-    for node in found.get("nodes", ()):
-        starting += node["starting"]
-    added = sum(found.get("added", {}).values())
-    return {check_name(case): {"fields": shape(found), "added": added, "starting": starting}}
 
 
 def node_pools(workspace):
@@ -244,29 +156,14 @@ def hygon_cards(workspace):
     return {check_name(case): {key: report["total"][key] for key in ("devices", "allocated")}}
 
 
-def demo_ui(workspace):
-    """Only that the packaged cluster is served; what is in it is not held."""
-    with workspace.running([SPRINGTIDE, "demo", "ui"], is_up=lambda: True) as output:
-        until(lambda: re.search(r"token=|[Ee]rror", output()))
-        port, path = re.search(r"127\.0\.0\.1:(\d+)(/\?token=[\w-]+)", output()).groups()
-        return {"http: demo ui GET /": Endpoint(port=int(port)).get(path).status}
-
-
 RELEASE = Release(
     version="0.3.0",
-    extends=v0_2_0_post1.RELEASE,
-    own_jobs=[
+    jobs=[
         job(bookings),
         job(extender),
-        job(demo_ui),
         job(published_status),
-        job(waste),
-        job(moves),
         job(node_pools),
         job(hygon_cards),
-        job(overdue, "why -f stored/refused.json.gz -n ml job/train --allow-waiting"),
-        job(overdue, "why -f inputs/no-operator.json.gz -n ml pytorchjob/simple"),
-        job(measured_by_url),
-        job(measured_by_service),
+        job(overdue, FIXTURES, "why -f stored/refused.json.gz -n ml job/train --allow-waiting"),
     ],
 )

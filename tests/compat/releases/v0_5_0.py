@@ -1,4 +1,4 @@
-"""The checks of 0.5.0.
+"""The stored data of 0.5.0.
 
 `freezing/writers_0_5_0.py` describes the stored data. A job that takes `omitted` runs once on that
 data, and once as a control without the fields of those names.
@@ -9,13 +9,11 @@ import re
 from contextlib import contextmanager
 from functools import partial
 
-from tests.compat.checks import inject_effects
+from tests.compat.checks import commands_0_5_0, inject_effects
 from tests.compat.checks.reports import new_nodes
-from tests.compat.checks.routes import call_routes
-from tests.compat.checks.surface import surface
+from tests.compat.checks.zonal_prices import zonal_prices
 from tests.compat.freezing import anonymized_0_5_0
 from tests.compat.freezing import writers_0_5_0 as writers
-from tests.compat.freezing.builders import api_object, ready_node
 from tests.compat.freezing.writers_0_5_0 import (
     COST,
     FIXTURES,
@@ -28,25 +26,28 @@ from tests.compat.freezing.writers_0_5_0 import (
 )
 from tests.compat.harness.autoscaler import run_companion, settle
 from tests.compat.harness.clock import timestamp, until
+from tests.compat.harness.etcd import stored_etcd
 from tests.compat.harness.fake_cluster import fake_cluster
 from tests.compat.harness.files import read_json
 from tests.compat.harness.loopback import serving
 from tests.compat.harness.metrics import metrics_of, sample
 from tests.compat.harness.objects import (
     GPU,
-    bound_pod,
     name_of,
-    owner_reference,
     pending_pod,
     pod_for_pool,
 )
-from tests.compat.harness.release import Release, job
+from tests.compat.harness.release import Release, job, with_control
+from tests.compat.harness.routes import call_routes
 from tests.compat.harness.servers import run_gang
-from tests.compat.harness.shapes import fields_of_first
-from tests.compat.harness.sidecars import round_of, run_light, run_member, status_of
+from tests.compat.harness.sidecars import (
+    round_of,
+    run_etcd_member,
+    run_light,
+    run_member,
+    status_of,
+)
 from tests.compat.harness.stored_clusters import stored_check, stored_objects, without_fields
-from tests.compat.releases import v0_4_0
-from tests.compat.releases.v0_5_0_supplements import SUPPLEMENTS
 
 CHECKSUM = "springtide.io/configuration-checksum"
 INJECTED = "springtide.io/injected-for"
@@ -99,15 +100,13 @@ def light_mode(workspace):
             run_light(workspace, cluster, "ours", gauge, "--drain-url", url) as sidecar,
         ):
             until(lambda: annotations_of(cluster, "ours") != before)
-            return call_routes(FIXTURES, "light", sidecar) | {
+            return call_routes("light", sidecar) | {
                 "stored: a light sidecar changes only its own cost": {
                     "isOursChanged": annotations_of(cluster, "ours")[COST] != before[COST],
                     "theirs": has_acted and annotations_of(cluster, "theirs")[COST],
                 },
                 "metrics: light mode": metrics_of(sidecar),
-                "config: --drain-url is called": delete_and_drain(
-                    cluster, "ours", sidecar, methods
-                ),
+                "cli: --drain-url is called": delete_and_drain(cluster, "ours", sidecar, methods),
             }
 
 
@@ -163,6 +162,17 @@ def victim(workspace, *omitted):
                 ),
                 "metrics: the floor of a workload": {FLOOR: metrics_of(member).get(FLOOR)},
             }
+
+
+def etcd_victims(workspace, *omitted):
+    """`chat-1` restarts. The lock of `chat-0` stays, so no member writes a new status."""
+    with (
+        stored_etcd(workspace, FIXTURES, *omitted) as etcd,
+        run_etcd_member(workspace, FIXTURES, etcd, 1) as member,
+    ):
+        has_read = until(lambda: round_of(member))
+        victims = round_of(member).get("victims", []) if has_read else None
+    return {stored_check("the victims in etcd", omitted): victims}
 
 
 def raised_count(workspace, *omitted):
@@ -300,101 +310,9 @@ def container_claims(workspace, *omitted):
     return {stored_check("a crashing container's claim is waste", omitted): bool(report["waste"])}
 
 
-def why_causes(workspace):
-    """No node has room for 64 GPUs.
-
-    An autoscaler has requested one for `bought`, `mended` no longer asks for that many, and only
-    the second step of `steps` does.
-    """
-    huge = pending_pod("bought", {GPU: "64"}, owner="buys")
-    huge["metadata"]["uid"] = "uid-bought"
-    event = api_object("v1", "Event", "bought.1", "t") | {
-        "involvedObject": {"kind": "Pod", "namespace": "t", "name": "bought", "uid": "uid-bought"},
-        "type": "Normal",
-        "reason": "TriggeredScaleUp",
-        "message": "pod triggered scale-up: [{large 0->1 (max: 2)}]",
-        "source": {"component": "cluster-autoscaler"},
-        "lastTimestamp": timestamp(),
-    }
-    small = pending_pod("small", {GPU: "1"})
-    labels = {"app": "mended"}
-    template = {"metadata": {"labels": labels}, "spec": small["spec"]}
-    mended = api_object("apps/v1", "StatefulSet", "mended", "t") | {
-        "spec": {"replicas": 1, "selector": {"matchLabels": labels}, "template": template},
-        "status": {"replicas": 1, "currentRevision": "old", "updateRevision": "new"},
-    }
-    old = pending_pod(
-        "mended-0", {GPU: "64"}, owner="mended", labels=labels | {"controller-revision-hash": "old"}
-    )
-    steps = []
-    for name, pod in (("first", small), ("second", huge)):
-        steps.append({"name": name, "template": {"spec": {"template": {"spec": pod["spec"]}}}})
-    steps[1]["dependsOn"] = [{"name": "first", "status": "Complete"}]
-    job_set = api_object(
-        "jobset.x-k8s.io/v1alpha2", "JobSet", "steps", "t", spec={"replicatedJobs": steps}
-    )
-    first = api_object("batch/v1", "Job", "steps-first-0", "t", **steps[0]["template"])
-    first["metadata"]["ownerReferences"] = [
-        owner_reference(job_set["apiVersion"], "JobSet", "steps")
-    ]
-    first["metadata"]["labels"] = {
-        "jobset.sigs.k8s.io/jobset-name": "steps",
-        "jobset.sigs.k8s.io/replicatedjob-name": "first",
-        "jobset.sigs.k8s.io/job-index": "0",
-    }
-    runs = bound_pod("steps-first-0-0", {GPU: "1"}, "n", labels=first["metadata"]["labels"])
-    runs["metadata"]["ownerReferences"] = [owner_reference("batch/v1", "Job", "steps-first-0")]
-    items = [ready_node("n", {GPU: "2"}), huge, event, mended, old, job_set, first, runs]
-    names = ("statefulset/buys", "statefulset/mended", "jobset/steps")
-    with fake_cluster(workspace, items) as cluster:
-        # The cluster adds the creation times.
-        path = workspace.list_file(cluster.all())
-    _, report = workspace.report("why", "-f", path, "-n", "t", *names)
-    seen = {}
-    for answer in report["jobs"]:
-        cause = answer["cause"]
-        seen[answer["job"]] = {
-            "outlook": answer["outlook"],
-            "cause": cause["kind"],
-            "hasKey": bool(cause["key"]),
-        }
-    return {"json: outlooks and causes in why": seen}
-
-
-def waiting_causes(workspace):
-    """The JSON has causes once more jobs wait than the 100 that it lists."""
-    pods = [
-        pending_pod(f"huge-{number}", {GPU: "64"}, owner=f"job-{number}") for number in range(101)
-    ]
-    with fake_cluster(workspace, [ready_node("n", {GPU: "2"}), *pods]) as cluster:
-        _, report = workspace.report("why", "--kubeconfig", cluster.kubeconfig)
-    return {
-        "json: waiting.causes in why": fields_of_first(
-            report["waiting"]["causes"], without=["kind="]
-        )
-    }
-
-
-def patience(workspace):
-    """For two minutes, a pod has selected a label that no node has."""
-    with fake_cluster(workspace, [ready_node("n", {GPU: "2"}), pod_for_pool("none")]) as cluster:
-        flags = ["--patience", "0", "--kubeconfig", cluster.kubeconfig]
-        done = workspace.springtide(
-            "why", "--wait", "-n", "t", "pod/needs-none", *flags, "-o", "json"
-        )
-    seen = {"exit": done.returncode, "last": json.loads(done.stdout.splitlines()[-1])["state"]}
-    return {"json: why --wait --patience 0": seen}
-
-
-def with_control(function, *omitted):
-    return job(function), job(function, *omitted)
-
-
 RELEASE = Release(
     version="0.5.0",
-    extends=v0_4_0.RELEASE,
-    own_jobs=[
-        job(surface, FIXTURES),
+    jobs=[
         job(light_mode),
         *with_control(template_origin, "origin"),
         *with_control(victim, "victims", "followsVictims", "mayHoldState"),
@@ -414,9 +332,11 @@ RELEASE = Release(
         job(eviction_flag, "reclaim"),
         job(eviction_delay, "0s"),
         job(eviction_delay, "1h"),
-        job(why_causes),
-        job(waiting_causes),
-        job(patience),
+        job(inject_effects.effects_on_outputs, FIXTURES),
+        job(zonal_prices, FIXTURES, "stored/prices-by-group.csv"),
+        *with_control(etcd_victims, "victims"),
+        job(commands_0_5_0.anonymized_fields),
+        job(commands_0_5_0.scheduler_taint),
     ],
     writers={
         "stored/costs.cluster.json.gz": writers.write_costs,
@@ -435,5 +355,4 @@ RELEASE = Release(
         inject_effects.OUTPUTS: inject_effects.write_outputs,
         **anonymized_0_5_0.WRITERS,
     },
-    supplements=SUPPLEMENTS,
 )

@@ -1,4 +1,4 @@
-"""The checks of 0.6.0.
+"""The stored data of 0.6.0.
 
 `freezing/writers_0_6_0.py` describes the stored data, and `checks/commands_0_6_0.py` has the checks
 that need no server. A job that takes `omitted` also runs as a control without those fields.
@@ -20,8 +20,6 @@ from tests.compat.checks.commands_0_6_0 import (
     template_of,
     unmarked_copy,
 )
-from tests.compat.checks.surface import surface
-from tests.compat.checks.ui import open_url, serve_ui
 from tests.compat.freezing import writers_0_6_0 as writers
 from tests.compat.freezing.builders import ready_node
 from tests.compat.freezing.writers_0_5_0 import annotations_of, restart_container
@@ -38,16 +36,16 @@ from tests.compat.freezing.writers_0_6_0 import (
 )
 from tests.compat.harness.autoscaler import COMPANION_STATUS, settle
 from tests.compat.harness.clock import until
+from tests.compat.harness.command_cases import commands
 from tests.compat.harness.fake_cluster import fake_cluster
 from tests.compat.harness.fake_proxy import fake_proxy
 from tests.compat.harness.metrics import metrics_of, sample
 from tests.compat.harness.objects import GPU, name_of, without
-from tests.compat.harness.release import Release, job
+from tests.compat.harness.release import Release, job, with_control
 from tests.compat.harness.servers import run_gang
 from tests.compat.harness.sidecars import run_light_with, run_member
 from tests.compat.harness.stored_clusters import stored_check, stored_objects, without_fields
-from tests.compat.releases import v0_5_0
-from tests.compat.releases.v0_5_0 import with_control
+from tests.compat.interface.ui import open_url, serve_ui
 
 HOOK_DELAY_S = 7
 """The sleep in `inputs/chat.yaml`."""
@@ -230,24 +228,14 @@ def ui(workspace):
 
 RELEASE = Release(
     version="0.6.0",
-    extends=v0_5_0.RELEASE,
-    own_jobs=[
-        job(surface, FIXTURES),
+    jobs=[
         job(proxied_sidecar),
-        job(commands_0_6_0.commands),
+        job(commands, FIXTURES, *commands_0_6_0.CASES),
         *with_control(companion, ANCHOR, FILLER, POOL_FAILURES),
         *with_control(gang_cache, "eviction", "streak"),
         *with_control(deployment_count, "workload_replicas"),
         job(ui),
+        job(inject_effects.effects_on_outputs, FIXTURES, "short own drain"),
     ],
     writers=writers.WRITERS | {inject_effects.OUTPUTS: inject_effects.write_outputs},
-    supplements={
-        "inject": [
-            # 0.5.0 holds these two, which 0.6.0 broke.
-            job(inject_effects.effects_on_charts, "new account", "short own drain"),
-            job(inject_effects.effects_on_outputs, FIXTURES, "short own drain"),
-            job(commands_0_6_0.commands, commands_0_6_0.beside_corrections),
-        ],
-        "checkpoints": [job(commands_0_6_0.commands, commands_0_6_0.stated_checkpoints)],
-    },
 )

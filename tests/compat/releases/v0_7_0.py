@@ -1,4 +1,4 @@
-"""The checks of 0.7.0.
+"""The stored data of 0.7.0.
 
 `freezing/writers_0_7_0.py` describes the stored data, and `checks/commands_0_7_0.py` has the checks
 that need no server.
@@ -10,7 +10,6 @@ import re
 from msgspec.structs import replace
 
 from tests.compat.checks import commands_0_6_0, commands_0_7_0
-from tests.compat.checks.surface import surface
 from tests.compat.freezing.builders import aged
 from tests.compat.freezing.writers_0_5_0 import deployment_pod
 from tests.compat.freezing.writers_0_6_0 import (
@@ -22,15 +21,14 @@ from tests.compat.freezing.writers_0_6_0 import (
 )
 from tests.compat.freezing.writers_0_7_0 import FIXTURES, WRITERS
 from tests.compat.harness.clock import until
+from tests.compat.harness.command_cases import commands
 from tests.compat.harness.fake_cluster import fake_cluster
 from tests.compat.harness.loopback import free_endpoint
 from tests.compat.harness.objects import without
-from tests.compat.harness.release import Release, job
+from tests.compat.harness.release import Release, job, with_control
 from tests.compat.harness.servers import run_gang
 from tests.compat.harness.stored_clusters import stored_check, stored_objects, without_fields
 from tests.compat.harness.workspace import SPRINGTIDE
-from tests.compat.releases import v0_6_0
-from tests.compat.releases.v0_5_0 import with_control
 
 
 def leader(workspace):
@@ -102,14 +100,12 @@ def ended_hold(workspace, *omitted):
 
 RELEASE = Release(
     version="0.7.0",
-    extends=v0_6_0.RELEASE,
-    own_jobs=[
-        job(surface, FIXTURES),
+    jobs=[
         job(leader),
         job(kept_room),
         job(expired_room),
         *with_control(ended_hold, "isReleased"),
-        job(commands_0_6_0.commands, *commands_0_7_0.CASES),
+        job(commands, FIXTURES, commands_0_7_0.target_load, commands_0_7_0.drains),
     ],
     writers=WRITERS,
 )

@@ -246,3 +246,29 @@ def later_step_has_room():
 
 def later_step_never_fits():
     return first_step_runs(later_gpus=64)
+
+
+ALL = (
+    running,
+    finished,
+    failed,
+    starting,
+    image_is_missing,
+    not_ready,
+    device_container_crashes,
+    only_sidecar_crashes,
+    pending_pod_fits,
+    queued,
+    suspended,
+    waits_for_room,
+    needs_new_nodes,
+    preempts,
+    never_fits,
+    incomplete,
+    absent,
+    manifest_starts_now,
+    manifest_needs_new_nodes,
+    manifest_never_fits,
+    later_step_has_room,
+    later_step_never_fits,
+)

@@ -1,4 +1,4 @@
-"""A program written against springtide.client 0.1.0.post1. Arguments: URL CERT KEY."""
+"""A program written against the manual of springtide.client. Arguments: URL CERT KEY."""
 
 import asyncio
 import json

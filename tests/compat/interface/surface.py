@@ -2,14 +2,14 @@
 
 import json
 
-from tests.compat.harness.release import MODULES_CHECK
+from tests.compat.harness.files import BASELINE
 from tests.compat.harness.workspace import BIN, FAULT
 
 SCRIPTS = ("springtide", "kubectl-springtide", "kubectl_complete-springtide")
 
 
-def surface(workspace, fixtures):
-    output = workspace.program("surface.py", fixtures)
+def surface(workspace):
+    output = workspace.program("surface.py", BASELINE / "api-names.json")
     if output.startswith(FAULT):
         raise RuntimeError(output)
     found = json.loads(output)
@@ -17,6 +17,4 @@ def surface(workspace, fixtures):
     for group in ("cli", "api", "fields"):
         for name, description in found[group].items():
             seen[f"{group}: {name}"] = description
-    if "modules" in found:
-        seen[MODULES_CHECK] = found["modules"]
     return seen

@@ -6,13 +6,13 @@ SCHEMA_DEPTH_MAX = 4
 UNKNOWN_PATH = "/no-such-path"
 
 
-def call_routes(fixtures, name, main, pages=None, *, label=None):
-    """Call each route that the release's routes.json lists for this server."""
-    entry = server_entry(fixtures, name)
+def call_routes(name, main, pages=None):
+    """Call each route that routes.json lists for this server."""
+    entry = server_entry(name)
     seen = {}
     for section, endpoint in (("routes", main), ("pages", pages)):
         for route in entry.get(section, ()):
-            seen[f"http: {label or name} {section} {route}"] = call_route(endpoint, *route.split())
+            seen[f"http: {name} {section} {route}"] = call_route(endpoint, *route.split())
     return seen
 
 

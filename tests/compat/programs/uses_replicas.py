@@ -1,4 +1,4 @@
-"""A program written against springtide.replicas 0.1.0.post1. Arguments: MODE CONFIG.
+"""A program written against the manual of springtide.replicas. Arguments: MODE CONFIG.
 
 - `memory`: three members, configured in code, grow, shrink and drain.
 - `serve`: one member of `start_member` prints its metrics page and drains.
@@ -152,7 +152,7 @@ async def serve(stack):
         listeners={"ready_changed": lambda event: events.append(event.is_ready)},
     )
     assert one.observers
-    assert one.exported
+    assert one.exporter
     with sessions, one.tasks.counted():
         await until(
             "it is Ready and has a status",
@@ -179,7 +179,7 @@ async def write(stack):
         "three are Ready",
         lambda: len(members[0].select("chat", "ready")) == 3 and members[0].snapshot().expected,
     )
-    await members[0].orders.replicas(2, is_forced=True)
+    await members[0].overrides.replicas(2, is_forced=True)
     await until(
         "two are expected",
         lambda: members[0].snapshot().expected == 2 and not members[2].is_target(),

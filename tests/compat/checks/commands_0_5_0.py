@@ -1,26 +1,14 @@
-"""The supplements of 0.5.0. `freezing/anonymized_0_5_0.py` describes their snapshots."""
+"""What commands make of the stored data of 0.5.0, which `freezing/anonymized_0_5_0.py` describes."""
 
 import json
 from functools import partial
 
-from tests.compat.checks.inject_effects import effects_on_charts, effects_on_outputs
-from tests.compat.checks.printed_objects import printed_objects
 from tests.compat.checks.reports import new_nodes
-from tests.compat.checks.why_answers import cause_keys
-from tests.compat.checks.zonal_prices import zonal_prices
 from tests.compat.freezing.builders import aged, ready_node
 from tests.compat.freezing.writers_0_5_0 import FIXTURES, GANG_MARK, GANG_SCHEDULER
-from tests.compat.harness.clock import until
-from tests.compat.harness.etcd import stored_etcd
 from tests.compat.harness.files import read_json
-from tests.compat.harness.loopback import serving
 from tests.compat.harness.objects import GPU, bound_pod, name_of, pending_pod
-from tests.compat.harness.release import job
-from tests.compat.harness.sidecars import round_of, run_etcd_member
-from tests.compat.harness.stored_clusters import stored_check, without_fields
-from tests.compat.releases import v0_4_0
-
-INJECT = "replicas inject -f inputs/chat.yaml --image sidecar:1 --server vllm"
+from tests.compat.harness.stored_clusters import without_fields
 
 
 def anonymized(name):
@@ -84,17 +72,6 @@ def has_failure(report):
     return {"hasFailure": bool(report["jobs"][0].get("failure"))}
 
 
-def etcd_victims(workspace, *omitted):
-    """`chat-1` restarts. The lock of `chat-0` stays, so no member writes a new status."""
-    with (
-        stored_etcd(workspace, FIXTURES, *omitted) as etcd,
-        run_etcd_member(workspace, FIXTURES, etcd, 1) as member,
-    ):
-        has_read = until(lambda: round_of(member))
-        victims = round_of(member).get("victims", []) if has_read else None
-    return {stored_check("the victims in etcd", omitted): victims}
-
-
 def scheduler_taint(workspace):
     """The taint is on a full node of a group that may grow, and so on its new nodes too.
 
@@ -123,67 +100,3 @@ def scheduler_taint(workspace):
             "advisesSchedulerName": "schedulerName" in json.dumps(reports[key, "advice"]),
         }
     return seen
-
-
-def work_seconds(workspace):
-    """Two training pods run for the whole day, because the service's peak fits beside them."""
-    case = "gang simulate inputs/ample-room.yaml --days 1 --job-time 0s --pull-time 0s"
-    _, report = workspace.report(*case.split(), cwd=FIXTURES)
-    runs = report["workloads"]["training"]
-    return {"json: workSeconds of an undisturbed job": runs["preferred"]["workSeconds"]}
-
-
-def unmeasured_nodes(workspace):
-    """Prometheus has samples of the node `n`, and none of its copy `silent`."""
-    node, pod = read_json(v0_4_0.FIXTURES / "inputs/labelled.json")["items"]
-    text = json.dumps([node, pod]).replace('"n"', '"silent"').replace("runs", "unseen")
-    flags = ["-f", workspace.list_file(json.loads(text))]
-    flags += ["--prometheus-token-file", workspace.token_file]
-    flags += ["--prometheus-headers-file", "inputs/headers.txt"]
-    with serving(v0_4_0.respond_as_prometheus) as url:
-        _, report = workspace.report(
-            *v0_4_0.measured_case(url).split(), *flags, cwd=v0_4_0.FIXTURES
-        )
-    return {"json: measured.unmeasuredNodes": report["measured"]["unmeasuredNodes"]}
-
-
-def demos(workspace):
-    """`return` and `replicas`, and so the whole tour, simulate for too long."""
-    names = ["scale-up", "reports", "eks-gpu", "warm-group", "card-memory", "cold-zero"]
-    names += ["device-claims", "gang", "namespace-quota", "npu-modules"]
-    seen = {}
-    for name, done in workspace.batch({name: ["demo", name] for name in names}).items():
-        seen[f"cli: demo {name} runs"] = {"exit": done.returncode, "hasOutput": bool(done.stdout)}
-    return seen
-
-
-SUPPLEMENTS = {
-    "objects": [
-        job(
-            printed_objects,
-            FIXTURES,
-            INJECT,
-            f"{INJECT} --config configs/inject.yaml",
-            f"{INJECT} --config configs/inject.yaml --metrics-api keda",
-            "replicas manifest --config ../0.4.0/configs/chat.yaml -n game --metrics-api keda",
-        )
-    ],
-    "inject": [
-        # 0.6.0 holds these three.
-        job(effects_on_charts, "names default", "annotates default", "bucket"),
-        job(effects_on_outputs, FIXTURES),
-    ],
-    "prices": [job(zonal_prices, FIXTURES, "stored/prices-by-group.csv")],
-    "stored": [
-        job(etcd_victims),
-        job(etcd_victims, "victims"),
-        job(anonymized_fields),
-        job(scheduler_taint),
-    ],
-    "values": [
-        job(cause_keys, "queued", "waits_for_room", "never_fits", "device_container_crashes"),
-        job(work_seconds),
-        job(unmeasured_nodes),
-    ],
-    "demos": [job(demos)],
-}
