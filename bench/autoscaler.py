@@ -39,7 +39,7 @@ from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.edge.kube.transport import ApiRequest, ApiResponse
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng
 from springtide.edge.peak_memory import peak_mib
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.model.node_group import NodeGroup
 from springtide.model.provider import Instance, ProviderGroup
 from springtide.runtime.service import freeze_heap_after

@@ -6,8 +6,8 @@ from pathlib import Path
 import click
 import pytest
 
-from springtide.apps.plan import PlanRequest
-from springtide.apps.plan import run as plan
+from springtide.apps.plan.run import PlanRequest
+from springtide.apps.plan.run import run as plan
 from springtide.cli.main import run
 from springtide.cli.output.layout import TableStyle
 from springtide.cli.output.progress import CommandTimings

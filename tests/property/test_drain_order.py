@@ -9,14 +9,11 @@ from unittest.mock import Mock
 import pytest
 from msgspec.structs import replace
 
-from springtide.engine.scaledown import (
-    ScaleDownOptions,
-    Unremovable,
-    UnremovableReason,
-    consolidation,
-)
+from springtide.engine.scaledown import consolidation
 from springtide.engine.scaledown.cordons import Cordons
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.engine.scaledown.removal import RemovalSimulator
+from springtide.engine.scaledown.results import Unremovable, UnremovableReason
 from springtide.engine.scaledown.room_bounds import RoomBounds
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.scale_down import scale_down_input

@@ -10,9 +10,9 @@ from collections import Counter
 
 import pytest
 
-from springtide.apps.why import WhyRequest
-from springtide.apps.why import run as run_why
 from springtide.apps.why.report import Verdict
+from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.run import run as run_why
 from springtide.apps.why.selection.pod_names import PodSelection
 from tests.support.builders import gang_objects as objects
 from tests.support.fakes.clock import FixedClock

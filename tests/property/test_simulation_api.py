@@ -21,8 +21,8 @@ from schemathesis.specs.openapi.checks import (
     unsupported_method,
 )
 
-from springtide.apps.simulation import AccessPolicy
 from springtide.apps.simulation.endpoints import CHANGES, ENDPOINTS, EVALUATE, FILTER, GET
+from springtide.apps.simulation.settings import AccessPolicy
 from springtide.engine.simulation.bounds import SimulationBounds
 from springtide.wire.openapi import Endpoint
 from tests.support.harness.simulation_server import (

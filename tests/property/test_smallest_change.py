@@ -11,7 +11,8 @@ from msgspec.structs import replace
 from springtide.base.quantity import Quantity
 from springtide.base.taints import Taint, Toleration
 from springtide.engine.devices.reducible_requests import reduce_request
-from springtide.engine.explain import ChangeKind, PodExplanation, SuggestedChange
+from springtide.engine.explain.changes import ChangeKind, SuggestedChange
+from springtide.engine.explain.explanation import PodExplanation
 from springtide.engine.placement.admission import admit_pod
 from springtide.model.node import Node
 from springtide.model.pod import Container, Pod

@@ -13,8 +13,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.apps.plan import PlanRequest
-from springtide.apps.plan import run as planned
+from springtide.apps.plan.run import PlanRequest
+from springtide.apps.plan.run import run as planned
 from springtide.apps.snapshot import SnapshotOptions, run
 from springtide.edge import files
 from springtide.wire import catalog

@@ -6,8 +6,9 @@ import inspect
 import re
 from functools import cache
 from itertools import pairwise
+from pathlib import Path
 
-from springtide.replicas import api
+from springtide import replicas
 
 SECTIONS = {
     "Starting and stopping": ("embedded", "shutdown", "threaded", "context"),
@@ -42,12 +43,14 @@ INTRODUCTION = (
 
 
 def pages():
-    by_module = {}
-    for statement in _tree(api.__name__).body:
+    by_module = {"errors": [("springtide.base.errors", "SpringtideError")]}
+    stub = Path(replicas.__file__).with_suffix(".pyi")
+    for statement in ast.parse(stub.read_text("utf-8")).body:
         if isinstance(statement, ast.ImportFrom):
             for alias in statement.names:
-                module = getattr(getattr(api, alias.name), "__module__", "")
-                module = module if module.startswith("springtide.") else statement.module
+                module = getattr(getattr(replicas, alias.name), "__module__", "")
+                if not module.startswith("springtide."):
+                    module = f"{replicas.__name__}.{statement.module}"
                 by_module.setdefault(module.rpartition(".")[2], []).append((module, alias.name))
     blocks = ["# Replicas API", INTRODUCTION]
     for title, modules in SECTIONS.items():

@@ -9,18 +9,13 @@ from unittest.mock import patch
 import msgspec
 from msgspec.structs import replace
 
-from springtide.engine.scaledown import (
-    ScaleDownInput,
-    ScaleDownOptions,
-    ScaleDownPlanner,
-    Unremovable,
-    UnremovableReason,
-)
 from springtide.engine.scaledown.drainability import SAFE_TO_EVICT, DrainRules
 from springtide.engine.scaledown.eligibility import EligibilityChecker
+from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
+from springtide.engine.scaledown.planner import ScaleDownPlanner
 from springtide.engine.scaledown.removal import RemovalSimulator
 from springtide.engine.scaledown.rescheduler import PlacementMemory, Rescheduler
-from springtide.engine.scaledown.results import BlockingReason
+from springtide.engine.scaledown.results import BlockingReason, Unremovable, UnremovableReason
 from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.model.node_group import NodeGroup

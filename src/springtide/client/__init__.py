@@ -43,15 +43,3 @@ __all__ = [
     "StaleRevisionError",
     "copies_of",
 ]
-# Deprecated names, resolved by `_compat`, which `import *` must still provide.
-__all__ += [
-    "Denied",
-    "Invalid",
-    "Overloaded",
-    "ProblemFault",
-    "RevisionMoved",
-    "SessionGone",
-    "SimulationFault",
-    "TimedOut",
-    "Unreachable",
-]

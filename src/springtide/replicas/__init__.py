@@ -8,11 +8,10 @@ application is notified of label changes and migrates its own state.
         await member.run_until_stopped()
 """
 
-from typing import TYPE_CHECKING
+import lazy_loader
 
-from springtide.base.lazy_exports import export_lazily
+from springtide.base.errors import SpringtideError as SpringtideError
 
-if TYPE_CHECKING:
-    from springtide.replicas.api import *  # noqa: F403
-else:
-    export_lazily(__name__)
+# The names of `__init__.pyi` load on first use, so that the light sidecar needs no member.
+__getattr__, __dir__, __all__ = lazy_loader.attach_stub(__name__, __file__)
+__all__ += ["SpringtideError"]

@@ -5,7 +5,7 @@ These nodes are still removable: a user can drain them, or repair what holds the
 
 from collections.abc import Collection
 
-from springtide.engine.scaledown import ScaleDownInput
+from springtide.engine.scaledown.inputs import ScaleDownInput
 from springtide.engine.scaledown.reuse import workload
 from springtide.model.node_labels import KARPENTER_POOL
 from springtide.state.evaluation import Evaluation

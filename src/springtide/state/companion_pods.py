@@ -56,7 +56,7 @@ class CompanionPods:
         # A whole device without HAMi is counted rightly, even if other groups have HAMi.
         if self._is_ordinary(spec) and not _is_together(pod):
             return False
-        from springtide.engine.scaledown import as_pending  # noqa: PLC0415 - a plan does not need it
+        from springtide.engine.scaledown.rescheduler import as_pending  # noqa: PLC0415 - a plan does not need it
 
         return self.serves(as_pending(pod))
 

@@ -15,17 +15,11 @@ import numpy as np
 from springtide.base.formatting import format_age
 from springtide.engine.placement.classes import held_amounts
 from springtide.engine.placement.schedulable import fill_nodes
-from springtide.engine.scaledown import (
-    ScaleDownInput,
-    ScaleDownOptions,
-    Unremovable,
-    UnremovableReason,
-)
 from springtide.engine.scaledown.drainability import DrainRules, is_workload
 from springtide.engine.scaledown.eligibility import EligibilityChecker
-from springtide.engine.scaledown.inputs import Manager
+from springtide.engine.scaledown.inputs import Manager, ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.rescheduler import classify_replacements
-from springtide.engine.scaledown.results import BlockingReason, Rule
+from springtide.engine.scaledown.results import BlockingReason, Rule, Unremovable, UnremovableReason
 from springtide.engine.scaleup.device_causes import DeviceCauses
 from springtide.engine.scaleup.held_room import hold_room
 from springtide.engine.scheduler.framework.interface import select_rows

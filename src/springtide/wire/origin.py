@@ -2,13 +2,11 @@
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.validation import FieldPath, format_path
 from springtide.wire.yaml import LineMap, YamlDocument
 
 
-@deprecated_aliases(place="field_path", fault="error")
 class Origin(msgspec.Struct, frozen=True, kw_only=True):
     """The location of an object: its source, and its `path` from the document root.
 

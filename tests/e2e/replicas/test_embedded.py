@@ -11,7 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from springtide.edge.http import CallbackClient, HttpUnreachableError
+from springtide.edge.http import HttpUnreachableError
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.replicas import start_member
 from springtide.replicas.store.etcd.api import key_range
 from tests.e2e.support.replicas.admin_token import TOKEN_FILE

@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from springtide.engine.autoscaler.registry import RegistryOptions
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.wire.autoscaler_status import describe_activity
 from springtide.wire.k8s.api_resources import PROVISIONING_REQUESTS, TEMPLATE_RESOURCES
 from tests.support.builders import capacity

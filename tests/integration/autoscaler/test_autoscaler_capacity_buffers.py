@@ -3,7 +3,7 @@
 import pytest
 
 from springtide.edge.cluster import QUOTAS, ApiServerError, ForbiddenError
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.wire.k8s.api_resources import CAPACITY_BUFFERS, TEMPLATE_RESOURCES
 from tests.support.builders import capacity
 from tests.support.builders.gpu_clusters import GPU, GPU_MEMORY

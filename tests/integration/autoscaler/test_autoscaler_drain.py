@@ -6,8 +6,8 @@ import pytest
 
 from springtide.apps.autoscaler.settings import DrainOptions
 from springtide.edge.providers.port import ProviderError
-from springtide.engine.scaledown import ScaleDownOptions
 from springtide.engine.scaledown.drainability import SAFE_TO_EVICT
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.model.provider import InstanceState
 from tests.support.builders.gpu_clusters import hami_node, plain_node
 from tests.support.builders.scale_down import budget, running_pod

@@ -14,7 +14,7 @@ import pytest
 from springtide.edge.cluster import ApiServerError
 from springtide.edge.providers.port import ProviderError
 from springtide.engine.autoscaler.registry import RegistryOptions
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.engine.scaleup.inputs import ScaleUpLimits
 from springtide.wire.k8s.gang_links import GANG_ANNOTATION, GANG_SIZE_ANNOTATION
 from tests.support.fakes.cloud import Pool

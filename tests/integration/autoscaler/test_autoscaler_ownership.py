@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from springtide.engine.autoscaler.ownership import LAUNCH_MEMORY_S
 from springtide.engine.autoscaler.registry import RegistryOptions
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from tests.support.builders.gpu_clusters import plain_node
 from tests.support.fakes.cloud import Pool
 from tests.support.harness.autoscaler import NODE_KIND, AutoscaledCluster

@@ -2,7 +2,7 @@
 
 import pytest
 
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.model.provider import ErrorClass
 from tests.support.fakes.cloud import Pool
 from tests.support.harness.autoscaler import AutoscaledCluster

@@ -14,7 +14,7 @@ from springtide.engine.autoscaler.provisioning import (
     OWN_CHECK_CAPACITY,
 )
 from springtide.engine.autoscaler.registry import RegistryOptions
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.runtime.leader_election import LeaderElectionConfig
 from springtide.state.informers import watched_resources
 from springtide.wire.k8s.api_resources import PROVISIONING_REQUESTS, TEMPLATE_RESOURCES

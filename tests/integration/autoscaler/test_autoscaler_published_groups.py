@@ -9,7 +9,7 @@ from springtide.cli.main import run
 from springtide.edge import kube
 from springtide.edge.kube import ClusterDump
 from springtide.edge.machine import MachineWallClock
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.engine.scaleup.inputs import ScaleUpLimits
 from springtide.runtime import virtual_time
 from springtide.wire import published_groups

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from springtide.edge.cluster.kinds import PROFILES
 from springtide.engine.autoscaler.scale_up_check import BACKOFF_S_INITIAL
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.wire.autoscaler_status import describe_activity
 from tests.support.builders.gpu_clusters import GPU, plain_node, stored
 from tests.support.builders.node_groups import device_profile

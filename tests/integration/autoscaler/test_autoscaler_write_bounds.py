@@ -6,7 +6,7 @@ import pytest
 
 from springtide.edge.providers.port import ProviderError
 from springtide.engine.autoscaler.registry import RegistryOptions
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.engine.scaleup.inputs import ScaleUpLimits
 from springtide.engine.scaleup.quotas import CapacityQuota
 from springtide.model.provider import ErrorClass

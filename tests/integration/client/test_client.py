@@ -7,7 +7,7 @@ from typing import TypeVar
 
 import pytest
 
-from springtide.apps.simulation import AccessPolicy
+from springtide.apps.simulation.settings import AccessPolicy
 from springtide.client import (
     AccessDeniedError,
     AsyncClient,

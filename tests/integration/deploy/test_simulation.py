@@ -5,7 +5,7 @@ from pathlib import Path
 
 import msgspec
 
-from springtide.apps.simulation import AccessPolicy
+from springtide.apps.simulation.settings import AccessPolicy
 from springtide.edge.kube import (
     ConnectionOptions,
     InformerTiming,

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from springtide.engine.explain import ExplainInput, PodExplanation, explain
+from springtide.engine.explain.explanation import ExplainInput, PodExplanation, explain
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.result import Placement
 from springtide.engine.placement.tables import ClassTables

@@ -12,9 +12,16 @@ from typing import Any
 import msgspec
 import trustme
 
-from springtide.apps import simulation
-from springtide.apps.simulation import AccessPolicy, SimulationServerLimits, SimulationSettings
-from springtide.apps.simulation.live_nodes import Watcher
+from springtide.apps.simulation.access import ReviewToken, SimulationClocks
+from springtide.apps.simulation.dispatch import context_factory
+from springtide.apps.simulation.live_nodes import LiveNodeCache, Watcher
+from springtide.apps.simulation.profile_informer import WatchProfiles
+from springtide.apps.simulation.server import SimulationServer
+from springtide.apps.simulation.settings import (
+    AccessPolicy,
+    SimulationServerLimits,
+    SimulationSettings,
+)
 from springtide.edge.machine import MachineClock, MachineWallClock
 from springtide.edge.serving import CertificateFiles, Listener, ServerCertificates, open_listener
 from springtide.engine.simulation.bounds import SimulationBounds
@@ -81,7 +88,7 @@ class SimulationPki:
 class RunningSimulator:
     def __init__(
         self,
-        server: simulation.SimulationServer,
+        server: SimulationServer,
         listeners: Listeners,
         pki: SimulationPki,
         log: CapturedLog,
@@ -143,8 +150,8 @@ async def simulator(
     *,
     settings: SimulationSettings = SETTINGS,
     profiles: tuple[DeviceProfile, ...] = (),
-    follow: simulation.WatchProfiles | None = None,
-    review: simulation.ReviewToken | None = None,
+    follow: WatchProfiles | None = None,
+    review: ReviewToken | None = None,
     pki: SimulationPki | None = None,
     pages: bool = False,
     cluster: Watcher | None = None,
@@ -158,15 +165,11 @@ async def simulator(
     )
     live_nodes = None
     if cluster is not None:
-        live_nodes = simulation.LiveNodeCache(
-            new_scheduler(), cluster, wall_clock=MachineWallClock(), log=log
-        )
-    server = simulation.SimulationServer(
-        simulation.context_factory(
-            None, PlacementPolicies(), node_selector={}, bounds=settings.bounds
-        ),
+        live_nodes = LiveNodeCache(new_scheduler(), cluster, wall_clock=MachineWallClock(), log=log)
+    server = SimulationServer(
+        context_factory(None, PlacementPolicies(), node_selector={}, bounds=settings.bounds),
         settings=settings,
-        times=simulation.SimulationClocks(MachineClock(), MachineWallClock()),
+        times=SimulationClocks(MachineClock(), MachineWallClock()),
         make_name=lambda: f"session-{next(numbers)}",
         log=log,
         review=review,

@@ -9,8 +9,8 @@ from springtide.apps.groups import resolve_groups
 from springtide.apps.plan.run import PlanRequest
 from springtide.apps.plan.run import run as run_plan
 from springtide.cli.main import run
-from springtide.engine.scaledown import ScaleDownOptions
 from springtide.engine.scaledown.drainability import check_drain
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.engine.scaledown.results import BlockingReason
 from tests.support.fakes.clock import FirstRng, FixedClock
 from tests.support.harness.gang_commands import autoscaler_loop, read, reports

@@ -9,7 +9,7 @@ import pytest
 from springtide.apps.why.report import State
 from springtide.cli.bench.options import POLICIES
 from springtide.cli.plan.command import EXPANDERS
-from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.changes import ChangeKind
 
 ROOT = Path(__file__).resolve().parents[3]
 SCHEMAS = sorted((ROOT / "docs/schema").glob("*.v1alpha1.json"))

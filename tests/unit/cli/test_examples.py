@@ -5,7 +5,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from springtide.apps.plan import PlanReport
+from springtide.apps.plan.report import PlanReport
 from springtide.cli.main import run
 
 EXAMPLES = Path(__file__).resolve().parents[3] / "examples"

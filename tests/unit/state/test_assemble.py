@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from springtide.apps.plan import PlanReport, PlanRequest, run
-from springtide.apps.plan.run import InvalidInputError
+from springtide.apps.plan.report import PlanReport
+from springtide.apps.plan.run import InvalidInputError, PlanRequest, run
 from springtide.model.node_group import UNRANKED
 from springtide.state.assemble import assemble
 from springtide.state.registry import PlacementPolicies, build_families

@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from springtide.apps.plan import PlanReport, PlanRequest, run
+from springtide.apps.plan.report import PlanReport
+from springtide.apps.plan.run import PlanRequest, run
 from springtide.wire.documents import decode
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.source import InputSource

@@ -16,7 +16,7 @@ from springtide.apps.autoscaler.request_planner import problem_finder
 from springtide.engine.autoscaler.any_order import node_share
 from springtide.engine.autoscaler.nominations import hold_nominated
 from springtide.engine.placement.schedulable import fill_nodes
-from springtide.engine.scaledown import ScaleDownInput
+from springtide.engine.scaledown.inputs import ScaleDownInput
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.engine.templates.builder import is_node_ready
 from springtide.model.capacity_request import is_spare, virtual_owner

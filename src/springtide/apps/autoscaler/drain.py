@@ -33,9 +33,9 @@ from springtide.edge.cluster import (
     pod_ref,
 )
 from springtide.engine.placement.account import by_falling_size
-from springtide.engine.scaledown import DrainCheck, NodeRemoval, check_drain
-from springtide.engine.scaledown.drainability import tolerates_drain
+from springtide.engine.scaledown.drainability import DrainCheck, check_drain, tolerates_drain
 from springtide.engine.scaledown.eligibility import annotated_reasons
+from springtide.engine.scaledown.results import NodeRemoval
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.model.node import Node
 from springtide.model.pod import Pod

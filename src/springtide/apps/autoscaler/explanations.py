@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 
 from springtide.base.formatting import join_truncated
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
-from springtide.engine.scaledown import Unremovable
+from springtide.engine.scaledown.results import Unremovable
 from springtide.engine.scaleup.events import awaiting_message, not_triggered_message
 from springtide.engine.scaleup.plan_types import ScaleUpPlan, SizedGroup
 from springtide.engine.scaleup.unschedulable import LIMIT, UnschedulablePods

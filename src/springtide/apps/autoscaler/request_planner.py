@@ -22,7 +22,7 @@ from springtide.engine.autoscaler.nominations import hold_nominated, largest_fir
 from springtide.engine.autoscaler.provisioning import Reason, Verdict, adds_nodes, is_retried
 from springtide.engine.gang_planning.topology import describe_domains
 from springtide.engine.placement.classes import held_amounts
-from springtide.engine.scaledown import ScaleDownInput
+from springtide.engine.scaledown.inputs import ScaleDownInput
 from springtide.engine.scaleup.plan_types import GangResult, ScaleUpPlan, SizedGroup
 from springtide.engine.templates.builder import is_node_ready
 from springtide.model.capacity_request import (

@@ -36,9 +36,9 @@ from springtide.edge.cluster import (
 )
 from springtide.edge.json_log import log_exception
 from springtide.engine.autoscaler.registry import NodeStatus
-from springtide.engine.scaledown import NodeRemoval
 from springtide.engine.scaledown.backoff import BACKOFF_ANNOTATION, DrainBackoff
 from springtide.engine.scaledown.drainability import HANDOVER_TAINT
+from springtide.engine.scaledown.results import NodeRemoval
 from springtide.engine.scaledown.unneeded import UnneededNodes
 from springtide.engine.scaledown.zone_balance import ZoneBalance
 from springtide.model.node import Node

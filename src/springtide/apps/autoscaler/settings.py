@@ -3,7 +3,7 @@
 import msgspec
 
 from springtide.engine.autoscaler.registry import RegistryOptions
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 

@@ -48,12 +48,9 @@ from springtide.engine.autoscaler.trial_node import await_trial_nodes
 from springtide.engine.autoscaler.unknown_devices import plan_device_trials
 from springtide.engine.placement.account import by_falling_size
 from springtide.engine.placement.schedulable import fill_nodes
-from springtide.engine.scaledown import (
-    ScaleDownInput,
-    ScaleDownPlanner,
-    as_pending,
-)
-from springtide.engine.scaledown.rescheduler import classify_replacements
+from springtide.engine.scaledown.inputs import ScaleDownInput
+from springtide.engine.scaledown.planner import ScaleDownPlanner
+from springtide.engine.scaledown.rescheduler import as_pending, classify_replacements
 from springtide.engine.scaleup.apply import ApplyContext
 from springtide.engine.scaleup.estimation_context import prepare_estimates
 from springtide.engine.scaleup.held_room import hold_room

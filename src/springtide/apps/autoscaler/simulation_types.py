@@ -15,9 +15,7 @@ from springtide.apps.autoscaler.request_planner import (
 from springtide.engine.autoscaler.late_instances import Correction
 from springtide.engine.autoscaler.provisioning import Verdict
 from springtide.engine.profiles.node_status import unix_s
-from springtide.engine.scaledown import (
-    Unremovable,
-)
+from springtide.engine.scaledown.results import Unremovable
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.model.node import Node
 from springtide.model.pod import Pod

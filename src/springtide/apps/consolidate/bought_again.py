@@ -15,7 +15,8 @@ from springtide.engine.explain.tolerations import (
 )
 from springtide.engine.gang_planning.tally import is_met
 from springtide.engine.placement.account import by_falling_size
-from springtide.engine.scaledown import ScaleDownInput, Unremovable, UnremovableReason
+from springtide.engine.scaledown.inputs import ScaleDownInput
+from springtide.engine.scaledown.results import Unremovable, UnremovableReason
 from springtide.engine.scaledown.reuse import EmptiedNodes, workload
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.engine.templates.sanitize import is_condition_taint

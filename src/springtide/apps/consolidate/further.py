@@ -3,8 +3,8 @@
 from collections.abc import Mapping
 
 from springtide.apps.consolidate.report import CheaperNode, RuleCost
-from springtide.engine.scaledown import ScaleDownInput
 from springtide.engine.scaledown.further_savings import FurtherSavings
+from springtide.engine.scaledown.inputs import ScaleDownInput
 from springtide.engine.scaledown.results import REMEDIES
 from springtide.model.prices import HOURS_PER_MONTH
 from springtide.state.reporting.prices import Price

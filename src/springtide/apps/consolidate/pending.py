@@ -10,8 +10,9 @@ from springtide.apps.plan.moves import Moves
 from springtide.apps.plan.moves_report import describe_moves
 from springtide.base.clock import Clock
 from springtide.base.formatting import pluralize
-from springtide.engine.scaledown import ScaleDownInput, Unremovable, UnremovableReason
 from springtide.engine.scaledown.consolidation import Consolidation
+from springtide.engine.scaledown.inputs import ScaleDownInput
+from springtide.engine.scaledown.results import Unremovable, UnremovableReason
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation

@@ -9,8 +9,8 @@ from msgspec.structs import replace
 from springtide.apps.consolidate.removals import Removals
 from springtide.apps.consolidate.report import PoolOutcome, PoolWaiter
 from springtide.base.resource_names import CPU, is_extended_resource
-from springtide.engine.scaledown import UnremovableReason
 from springtide.engine.scaledown.consolidation import Consolidation
+from springtide.engine.scaledown.results import UnremovableReason
 from springtide.engine.scaledown.reuse import EmptiedNodes, workload
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.accelerators import evident_resource, has_accelerators

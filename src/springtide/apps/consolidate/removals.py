@@ -9,11 +9,11 @@ from msgspec.structs import replace
 from springtide.apps.consolidate.pending import PendingClaims
 from springtide.base.clock import Clock
 from springtide.base.progress import ProgressReporter
-from springtide.engine.scaledown import ScaleDownOptions, Unremovable
 from springtide.engine.scaledown.consolidation import Consolidation, Extension, consolidate
 from springtide.engine.scaledown.eligibility import EligibilityChecker
 from springtide.engine.scaledown.holders import held_nodes
-from springtide.engine.scaledown.results import BlockingReason, Rule
+from springtide.engine.scaledown.inputs import ScaleDownOptions
+from springtide.engine.scaledown.results import BlockingReason, Rule, Unremovable
 from springtide.engine.scaleup.held_room import release_room
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.node_group import NodeGroup

@@ -19,15 +19,11 @@ from springtide.apps.consolidate.report import (
 )
 from springtide.base.clock import Clock
 from springtide.base.formatting import pluralize
-from springtide.engine.scaledown import (
-    ScaleDownInput,
-    ScaleDownOptions,
-    UnremovableReason,
-)
 from springtide.engine.scaledown.consolidation import Consolidation
 from springtide.engine.scaledown.further_savings import FurtherSavings, further_savings
+from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import RemovalSimulator
-from springtide.engine.scaledown.results import BlockingReason
+from springtide.engine.scaledown.results import BlockingReason, UnremovableReason
 from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.model.prices import HOURS_PER_MONTH
 from springtide.state.left_marks import REMEDY, marks_on_nodes, without_server

@@ -15,8 +15,7 @@ from springtide.apps.why.wording.pod_status import karpenter_refusal
 from springtide.base.clock import Clock
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.explain import ChangeKind
-from springtide.engine.explain.changes import ObstacleKind
+from springtide.engine.explain.changes import ChangeKind, ObstacleKind
 from springtide.model.admission import Admission, AdmissionState
 from springtide.model.pod import Pod
 from springtide.state.claim_charges import ClaimCharges

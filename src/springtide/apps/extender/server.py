@@ -10,7 +10,6 @@ from contextlib import suppress
 import msgspec
 from prometheus_client import CollectorRegistry
 
-from springtide._compat.members import deprecated_aliases
 from springtide.apps.extender.api_writer import ApiWriter, WriterLimits
 from springtide.apps.extender.driver import DriverTimeouts, SchedulerDriver
 from springtide.apps.extender.handlers import ExtenderHandlers
@@ -38,9 +37,6 @@ class ExtenderClocks(msgspec.Struct, frozen=True):
     calendar: WallClock
 
 
-@deprecated_aliases(
-    performer="writer", scheduling="driver", following="informers", surface="handlers"
-)
 class ExtenderServer:
     def __init__(
         self,

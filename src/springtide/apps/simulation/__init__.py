@@ -4,12 +4,3 @@
 then `dispatch` runs it on a work queue against `sessions`. `profile_informer` and `live_nodes`
 cache cluster objects.
 """
-
-from typing import TYPE_CHECKING
-
-from springtide.base.lazy_exports import export_lazily
-
-if TYPE_CHECKING:
-    from springtide.apps.simulation.api import *  # noqa: F403
-else:
-    export_lazily(__name__, hides={"settings"})

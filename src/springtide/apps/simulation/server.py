@@ -10,7 +10,6 @@ from typing import Final, Never
 
 from prometheus_client import CollectorRegistry
 
-from springtide._compat.members import deprecated_aliases
 from springtide.apps.simulation.access import AccessControl, ReviewToken, SimulationClocks
 from springtide.apps.simulation.dispatch import ContextFactory, SimulationQueues
 from springtide.apps.simulation.handlers import SessionIdFactory, SimulationHandlers
@@ -29,7 +28,6 @@ EXPIRY_S: Final = 10.0
 """Interval at which expired sessions are removed."""
 
 
-@deprecated_aliases(lanes="queues", learning="profile_informer", surface="handlers")
 class SimulationServer:
     def __init__(
         self,

@@ -8,9 +8,9 @@ import msgspec
 
 from springtide.apps.consolidate.report import ConsolidationReport, known_saving
 from springtide.apps.groups.node_requests import NodeRequest, RequestedNodes, uncounted_parts
-from springtide.apps.plan import PlanReport
 from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.moves_report import describe_moves
+from springtide.apps.plan.report import PlanReport
 from springtide.apps.ui.autoscaler import AutoscalerState
 from springtide.apps.ui.waiting import FAILING, WaitingJob
 from springtide.apps.usage.accounts import NodeAccount

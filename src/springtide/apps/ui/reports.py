@@ -11,12 +11,12 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps import headroom, plan, why
+from springtide.apps import headroom
 from springtide.apps.consolidate.report import ConsolidationReport
 from springtide.apps.consolidate.run import run as consolidate
 from springtide.apps.groups import resolve_groups
-from springtide.apps.plan import PlanReport
-from springtide.apps.plan.run import SolvedPlan, report_and_plan
+from springtide.apps.plan.report import PlanReport
+from springtide.apps.plan.run import PlanRequest, SolvedPlan, report_and_plan
 from springtide.apps.ui import what_if
 from springtide.apps.ui.advice import CountedUsage, advised, counted_usage, simulate_savings
 from springtide.apps.ui.attention import attention
@@ -39,8 +39,8 @@ from springtide.apps.usage.devices import DeviceLister
 from springtide.apps.usage.run import UsageCounter
 from springtide.apps.usage.samples.history import Measurement
 from springtide.apps.usage.savings import working_nodes
-from springtide.apps.why.report import JobWhy
-from springtide.apps.why.run import evaluate_stages, explain_stages
+from springtide.apps.why.report import JobWhy, WhyReport
+from springtide.apps.why.run import WhyRequest, evaluate_stages, explain_stages
 from springtide.apps.why.selection.job_selection import SelectedJob, new_jobs
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.selection.pod_selection import runs_well
@@ -290,7 +290,7 @@ class ReportBuilder:
         names = resolve_names(
             decoded, PodSelection(pods=(label.removeprefix("Pod/"),)), knows_jobs=True
         )
-        request = why.WhyRequest(names=names, jobs=with_scheduled(jobs, decoded.pods))
+        request = WhyRequest(names=names, jobs=with_scheduled(jobs, decoded.pods))
         return next(iter(self._why(decoded, request, None)[0].jobs), None)
 
     def plan_pods(self, decoded: DecodedInput, size: str, count: int, model: str = "") -> WhatIf:
@@ -306,7 +306,7 @@ class ReportBuilder:
         self, before: DecodedInput, after: DecodedInput, jobs: Sequence[SelectedJob] = ()
     ) -> WhatIf:
         earlier, planned = {job.label for job in new_jobs(before, "")}, self._plan(after)
-        report, _ = self._why(after, why.WhyRequest(jobs=tuple(jobs)), planned)
+        report, _ = self._why(after, WhyRequest(jobs=tuple(jobs)), planned)
         return WhatIf(planned.report, [job for job in report.jobs if job.job not in earlier])
 
     def _models(self, decoded: DecodedInput) -> Sequence[DeviceModel]:
@@ -318,13 +318,13 @@ class ReportBuilder:
             return found.models
 
     def _plan(self, decoded: DecodedInput) -> _Planned:
-        request = plan.PlanRequest(policies=self.policies, now_s=self.wall_clock.unix_s())
+        request = PlanRequest(policies=self.policies, now_s=self.wall_clock.unix_s())
         result = report_and_plan(decoded, request, clock=self._clock, rng=SeededRng(0))
         return _Planned(decoded, *result)
 
     def _why(
-        self, decoded: DecodedInput, request: why.WhyRequest, planned: _Planned | None
-    ) -> tuple[why.WhyReport, float]:
+        self, decoded: DecodedInput, request: WhyRequest, planned: _Planned | None
+    ) -> tuple[WhyReport, float]:
         """Return the report, and when the first step that is on time becomes overdue."""
         request = replace(request, policies=self.policies, now_s=self.wall_clock.unix_s())
         if planned and planned.decoded is decoded:

@@ -4,12 +4,3 @@
 decides when they start, and `wording` says so. `success` decides the exit code.
 The extender runs the same code in a `worker` subprocess.
 """
-
-from typing import TYPE_CHECKING
-
-from springtide.base.lazy_exports import export_lazily
-
-if TYPE_CHECKING:
-    from springtide.apps.why.api import *  # noqa: F403
-else:
-    export_lazily(__name__, hides={"run"})

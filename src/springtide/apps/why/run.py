@@ -52,7 +52,7 @@ from springtide.apps.why.wording.pod_status import (
 )
 from springtide.base.clock import Clock
 from springtide.base.verbosity import LogLevel, VerboseLogger
-from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod

@@ -5,8 +5,7 @@ from typing import Any, Final
 
 from springtide.cli.flags import ConnectionFlags, Flags, PolicyFlags
 from springtide.cli.limits import CapacityRange
-from springtide.engine.scaledown import ScaleDownOptions
-from springtide.engine.scaledown.inputs import Manager
+from springtide.engine.scaledown.inputs import Manager, ScaleDownOptions
 
 _OPTION_FIELDS: Final = {
     "scale_down_utilization_threshold": "utilization_threshold",

@@ -8,9 +8,12 @@ from contextlib import AsyncExitStack
 from functools import partial
 from typing import Any, Final, NamedTuple
 
-from springtide.apps import simulation
 from springtide.apps.extender import setup
-from springtide.apps.simulation.dispatch import ContextFactory
+from springtide.apps.simulation.access import ReviewToken, SimulationClocks
+from springtide.apps.simulation.dispatch import ContextFactory, context_factory
+from springtide.apps.simulation.live_nodes import LiveNodeCache
+from springtide.apps.simulation.server import SimulationServer
+from springtide.apps.simulation.settings import SimulationSettings, build_settings
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.serving import ServerLogger, load_certificates, run_server
 from springtide.edge import files, kube
@@ -44,7 +47,7 @@ class SimulationSetup(NamedTuple):
     """The validated configuration of a simulation server."""
 
     entry: SimulationEntry
-    settings: simulation.SimulationSettings
+    settings: SimulationSettings
     new_context: ContextFactory
     profiles: tuple[DeviceProfile, ...]
     certificates: ServerCertificates
@@ -68,12 +71,12 @@ def prepare(
         timeouts = parse_timeouts(document, origin=origin)
         # The parent has already waited out the shutdown delay for both processes.
         shutdown_delay_s = 0.0 if "simulation_parent" in options else timeouts.shutdown_delay_s
-        settings = simulation.build_settings(entry, origin=origin, leave_s=shutdown_delay_s)
+        settings = build_settings(entry, origin=origin, leave_s=shutdown_delay_s)
         policies = setup.parse_policies(document, origin=origin)
     except InvalidDocumentError as error:
         raise CommandError(str(error), USAGE) from error
     profiles = _profiles(entry)
-    new_context = simulation.context_factory(
+    new_context = context_factory(
         config[0], policies, node_selector=document.node_selector, bounds=settings.bounds
     )
     _validate_profiles(new_context, profiles, config[1])
@@ -153,13 +156,13 @@ async def _serve(prepared: SimulationSetup, parent: int | None, log: Log) -> Non
             watcher = kube.ReadOnlyWatcher(connection, waiting=kube.machine_timing())
             watch = watcher.follow if _watches_profiles(prepared.entry) else None
             if prepared.scheduler is not None:
-                live_nodes = simulation.LiveNodeCache(
+                live_nodes = LiveNodeCache(
                     prepared.scheduler, watcher, wall_clock=wall_clock, log=log
                 )
-        server = simulation.SimulationServer(
+        server = SimulationServer(
             prepared.new_context,
             settings=prepared.settings,
-            times=simulation.SimulationClocks(clock, wall_clock),
+            times=SimulationClocks(clock, wall_clock),
             make_name=lambda: random_bytes(SESSION_ID_BYTES).hex(),
             log=log,
             review=_review(prepared.entry, connection),
@@ -178,9 +181,7 @@ async def _watch_parent(parent: int | None, stop: asyncio.Event) -> None:
     stop.set()
 
 
-def _review(
-    entry: SimulationEntry, connection: kube.KubeConnection | None
-) -> simulation.ReviewToken | None:
+def _review(entry: SimulationEntry, connection: kube.KubeConnection | None) -> ReviewToken | None:
     if connection is None or not entry.token_review.enabled:
         return None
     return kube.TokenReviews(connection, audiences=entry.token_review.audiences).user

@@ -5,7 +5,8 @@ from functools import partial
 from msgspec.structs import replace
 
 from springtide.apps.groups import resolve_groups
-from springtide.apps.plan import PlanReport, PlanRequest, run
+from springtide.apps.plan.report import PlanReport
+from springtide.apps.plan.run import PlanRequest, run
 from springtide.cli.flags import Flags, PolicyFlags
 from springtide.cli.input import InputFlags, current_time_s, read_input
 from springtide.cli.limits import CapacityRange

@@ -7,7 +7,7 @@ from functools import partial
 
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.serving import run_server
-from springtide.edge.http import CallbackClient
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.edge.json_log import Log
 from springtide.edge.kube.connection import ConnectionOptions
 from springtide.edge.kube.credentials import context_namespace

@@ -15,7 +15,8 @@ from springtide.cli.output.formats import as_documents, as_json, as_yaml, format
 from springtide.cli.output.terminal import standard_output
 from springtide.cli.replicas.options import DEFAULT_URL, MemberConnection
 from springtide.cli.replicas.table import members_table, status_lines
-from springtide.edge.http import CallbackClient, HttpError
+from springtide.edge.http import HttpError
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.replicas.wire.sidecar_api import (
     ADMIN_SOCKET,
     MemberPage,

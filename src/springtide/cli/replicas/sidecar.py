@@ -11,17 +11,19 @@ from prometheus_client import CollectorRegistry
 from springtide.cli.exit_codes import DENIED, UNREACHABLE, USAGE, CommandError
 from springtide.cli.serving import run_server
 from springtide.edge import http
-from springtide.edge.http import CallbackClient
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.edge.http.tls_config import client_tls
 from springtide.edge.json_log import Log
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng, random_seed
 from springtide.edge.serving import ListenError, open_unix_listener
 from springtide.replicas import Observers, ReplicaController, store
-from springtide.replicas.apps.sidecar import ApplicationClient, SidecarHandlers, SidecarServer
+from springtide.replicas.apps.sidecar.application import ApplicationClient
+from springtide.replicas.apps.sidecar.handlers import SidecarHandlers
 from springtide.replicas.apps.sidecar.pod_marker import PodMarker
 from springtide.replicas.apps.sidecar.proxy_counter import ProxyCounter
 from springtide.replicas.apps.sidecar.proxy_socket import ProxySocket
 from springtide.replicas.apps.sidecar.requests import RequestCounter
+from springtide.replicas.apps.sidecar.server import SidecarServer
 from springtide.replicas.member.collector import build_registry
 from springtide.replicas.member.configuration import (
     MemberConfiguration,

@@ -93,12 +93,13 @@ def query_cluster(
 def query_server(server: ExtenderAddress, query: RemoteWhyQuery, *, timeout_s: float) -> WhyReport:
     """Query one extender by URL. Raises `CommandError`."""
     from springtide.edge import http  # noqa: PLC0415 - slow to import
+    from springtide.edge.http.simple_get import http_get  # noqa: PLC0415
     from springtide.model.scheduler_config import ExtenderTLSConfig  # noqa: PLC0415
 
     tls = http.client_context(ExtenderTLSConfig(insecure=server.skips_verification))
     url = f"{server.url.rstrip('/')}{PATH}"
     try:
-        response = http.http_get(url, query.params, tls=tls, timeout_s=timeout_s or None)
+        response = http_get(url, query.params, tls=tls, timeout_s=timeout_s or None)
     except http.HttpConfigError as error:
         raise CommandError(f"--server: {error}", USAGE) from error
     except http.HttpError as error:

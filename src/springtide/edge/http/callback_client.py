@@ -9,7 +9,6 @@ from typing import Final
 import httpx2
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.edge.http.bearer import bearer
 from springtide.edge.http.client_factory import (
     AGENT,
@@ -29,7 +28,6 @@ RESPONSE_BYTES_MAX: Final = 1 << 20
 _SUCCESS: Final = range(200, 300)
 
 
-@deprecated_aliases(yes_or_no="get_boolean", tell="post", answered="request")
 class CallbackClient(HttpClientOwner):
     """Use it as an async context manager. With `socket_path`, every call goes to that Unix socket."""
 

@@ -1,6 +1,5 @@
 """HTTP client errors, grouped by what the caller can do."""
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.errors import SpringtideError
 
 
@@ -48,7 +47,6 @@ class MalformedHttpResponseError(HttpError):
         super().__init__(f'{verb} "{url}": {why}')
 
 
-@deprecated_aliases(why="reason")
 class HttpConfigError(HttpError):
     """A TLS, token or proxy setting is unusable; `field` names it, if it is configured."""
 

@@ -12,7 +12,6 @@ from typing import Final, Generic, Never, TypeVar
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, Rng
 from springtide.base.errors import SpringtideError
 from springtide.edge.cluster.changes import (
@@ -60,7 +59,6 @@ _POLL_PAUSE_RATIO: Final = 20
 T = TypeVar("T")
 
 
-@deprecated_aliases(patience="backoff")
 class InformerTiming(msgspec.Struct, frozen=True, kw_only=True):
     """The clock, jitter source, sleep function and idle timeout of an informer."""
 

@@ -7,7 +7,6 @@ from typing import Any, Final
 import msgspec
 from uvicorn._types import ASGIReceiveCallable, HTTPScope
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.errors import SpringtideError
 from springtide.edge.timeouts import SharedTimeout
 
@@ -40,7 +39,6 @@ class BodyLimits(msgspec.Struct, frozen=True, kw_only=True):
     time_s_max: float
 
 
-@deprecated_aliases(shared="reservation", take="reserve")
 class BodyBudget:
     """The memory budget for all request bodies in flight."""
 

@@ -4,13 +4,11 @@ from collections.abc import Iterable
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.edge.serving.responses import HttpResponse
 from springtide.edge.serving.routes import HttpRequest
 from springtide.wire.openapi import TEXT
 
 
-@deprecated_aliases(holds="is_ok")
 class HealthCheck(msgspec.Struct, frozen=True, kw_only=True):
     """The result of one check. `why` is the failure reason, or empty."""
 

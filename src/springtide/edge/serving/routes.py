@@ -10,7 +10,6 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.edge.serving.bodies import BodyLimits
 from springtide.edge.serving.responses import HttpResponse, text_response
 from springtide.wire.openapi import Endpoint
@@ -71,7 +70,6 @@ class RouteMatch(msgspec.Struct, frozen=True):
         return ", ".join(sorted(self.methods))
 
 
-@deprecated_aliases(listed="routes")
 class RouteTable:
     def __init__(self, routes: Iterable[Route]) -> None:
         self.routes = tuple(routes)

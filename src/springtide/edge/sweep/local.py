@@ -18,7 +18,6 @@ from multiprocessing import resource_tracker
 from multiprocessing.connection import Connection, wait
 from typing import Final
 
-from springtide._compat.members import deprecated_aliases
 from springtide.edge.sweep.errors import WorkerDiedError
 from springtide.edge.sweep.port import JobT, ResultT
 
@@ -28,7 +27,6 @@ WORKER_DIED: Final = (
 )
 
 
-@deprecated_aliases(each="map_unordered")
 class InProcessSweep:
     """Runs the jobs sequentially in this process."""
 
@@ -39,7 +37,6 @@ class InProcessSweep:
             yield index, perform(job)
 
 
-@deprecated_aliases(each="map_unordered")
 class ProcessSweep:
     """Runs up to `workers` jobs at a time in subprocesses."""
 

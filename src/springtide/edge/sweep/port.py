@@ -3,8 +3,6 @@
 from collections.abc import Callable, Iterator, Sequence
 from typing import Protocol, TypeVar
 
-from springtide._compat.members import deprecated_aliases
-
 
 class NamedJob(Protocol):
     @property
@@ -17,7 +15,6 @@ JobT = TypeVar("JobT", bound=NamedJob)
 ResultT = TypeVar("ResultT")
 
 
-@deprecated_aliases(each="map_unordered")
 class Sweep(Protocol):
     """Maps a function over jobs."""
 

@@ -9,7 +9,6 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from typing import Any, Final
 
-from springtide._compat.members import deprecated_aliases
 from springtide.edge.sweep.errors import (
     DaskConfigError,
     DaskUnreachableError,
@@ -33,7 +32,6 @@ VERSION_HINT: Final = "Install the same springtide version on the scheduler and 
 WORKER_DIED: Final = "the workers exited without a result; check their logs and memory."
 
 
-@deprecated_aliases(each="map_unordered")
 class DaskSweep:
     """Runs jobs through the Dask scheduler at an address such as `tcp://host:8786`."""
 

@@ -17,7 +17,6 @@ from springtide.engine.cost.problem import Floats, NodeSupply, NodeType, Packing
 from springtide.engine.cost.search import find_packing
 from springtide.engine.cost.supply import cluster_limits, priced_templates, supply_of
 from springtide.engine.placement.classes import without_quota
-from springtide.engine.scaledown import Unremovable, UnremovableReason, as_pending
 from springtide.engine.scaledown.cheaper_nodes import SAVING_MIN
 from springtide.engine.scaledown.consolidation import (
     Consolidation,
@@ -29,6 +28,8 @@ from springtide.engine.scaledown.consolidation import (
 )
 from springtide.engine.scaledown.device_memory import DeviceMemory
 from springtide.engine.scaledown.removal import RemovalSimulator
+from springtide.engine.scaledown.rescheduler import as_pending
+from springtide.engine.scaledown.results import Unremovable, UnremovableReason
 from springtide.engine.scaleup.apply import ApplyContext, apply_layout
 from springtide.engine.scaleup.batches import PodBatch, batch_pods
 from springtide.engine.scaleup.decision import GroupScaleUp

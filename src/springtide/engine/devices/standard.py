@@ -12,8 +12,6 @@ from typing import Final, Protocol, Self
 from msgspec import to_builtins
 from msgspec.structs import replace
 
-from springtide._compat.families import RENAMED_METHODS
-from springtide._compat.members import deprecated_aliases
 from springtide.base import annotations
 from springtide.base.errors import SpringtideError
 from springtide.base.quantity import from_int
@@ -97,7 +95,6 @@ class AllocationCodec(Protocol):
         """Return each container's grants, None if they are void, or raise a SpringtideError."""
 
 
-@deprecated_aliases(**RENAMED_METHODS)
 class StandardFamily:
     """A device family that follows HAMi's common conventions; see `DeviceFamily` for the methods.
 

@@ -9,7 +9,6 @@ from typing import assert_never
 import msgspec
 from msgspec.structs import replace
 
-from springtide._compat.members import deprecated_aliases
 from springtide.engine.election.messages import (
     ElectionCommand,
     ElectionTick,
@@ -25,7 +24,6 @@ _HOST_SEPARATOR = "_"
 """client-go identities have the form `<hostname>_<unique suffix>`."""
 
 
-@deprecated_aliases(ends_s="expires_s")
 class ColocatedState(msgspec.Struct, frozen=True, kw_only=True):
     """The last observed lease and the time of its last change."""
 

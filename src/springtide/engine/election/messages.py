@@ -4,11 +4,9 @@ from typing import TypeAlias
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.model.lease import Lease
 
 
-@deprecated_aliases(answer_s_max="request_timeout_s")
 class ElectionConfig(msgspec.Struct, frozen=True, kw_only=True):
     """The Lease, the candidate's identity and the timeouts.
 

@@ -5,8 +5,6 @@ from collections.abc import Collection, Mapping, Sequence
 
 from msgspec.structs import replace
 
-from springtide._compat.families import adapt_families
-from springtide._compat.members import deprecated_aliases
 from springtide.base.annotations import NODE, NODE_LOCK
 from springtide.engine.devices.family import DeviceFamily, NodeLockSpec
 from springtide.engine.devices.stock_plugins import hami_plugin_family
@@ -59,20 +57,6 @@ SUPERSEDED = "the bind was cancelled because the pod is being scheduled again"
 BindProgress = tuple[list[Command], FinishedBinds]
 
 
-@deprecated_aliases(
-    node_seen="update_node",
-    node_gone="delete_node",
-    pod_seen="update_pod",
-    pod_gone="delete_pod",
-    quota_seen="update_quota",
-    quota_gone="delete_quota",
-    take_back="roll_back",
-    restrict="set_quota_limits",
-    holders="allocations",
-    tracking="pods",
-    stock="nodes",
-    choosing="picker",
-)
 class DeviceScheduler:
     """The devices and allocations of one cluster. Single-threaded, without I/O or a clock.
 
@@ -92,7 +76,7 @@ class DeviceScheduler:
         assert settings.writes_at_bind or not settings.leaves_choice, (
             "leaves_choice requires writes_at_bind"
         )
-        self.families = families = adapt_families(families)
+        self.families = families
         self.settings = settings
         self.is_leading = True
         self.is_entitled = True

@@ -37,6 +37,3 @@ __all__ = [
     "rows_in_use",
     "typical_shapes",
 ]
-
-# The deprecated name must be bound here, or the submodule of that name would hide it.
-usage = measure_usage

@@ -4,12 +4,3 @@ The rules and reasons are Cluster Autoscaler's. In addition, utilization counts 
 cores, budgets apply as in the Eviction API, and gangs and stateful replicas are never evicted. Pods
 must fit elsewhere device by device, in every order, and without losing device memory.
 """
-
-from typing import TYPE_CHECKING
-
-from springtide.base.lazy_exports import export_lazily
-
-if TYPE_CHECKING:
-    from springtide.engine.scaledown.api import *  # noqa: F403
-else:
-    export_lazily(__name__)

@@ -31,6 +31,3 @@ __all__ = [
     "build_expanders",
     "compute_waste",
 ]
-
-# The deprecated name must be bound here, or the submodule of that name would hide it.
-waste = compute_waste

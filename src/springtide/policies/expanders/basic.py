@@ -2,7 +2,6 @@
 
 from collections.abc import Sequence
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Rng
 from springtide.base.formatting import pluralize
 from springtide.engine.scaleup.expander import ExpansionOption, OptionVerdict
@@ -11,7 +10,6 @@ from springtide.model.node_group import UNRANKED
 MIN_WINNING_PRIORITY = -1
 
 
-@deprecated_aliases(judge="evaluate")
 class RandomExpander:
     """Keeps one option, chosen uniformly at random."""
 
@@ -30,7 +28,6 @@ class RandomExpander:
         ]
 
 
-@deprecated_aliases(judge="evaluate")
 class PriorityExpander:
     """Keeps the options with the highest group priority.
 
@@ -65,7 +62,6 @@ def _priority_reason(priority: int) -> str:
     )
 
 
-@deprecated_aliases(judge="evaluate")
 class MostPodsExpander:
     """Keeps the options that schedule the most pods."""
 
@@ -79,7 +75,6 @@ class MostPodsExpander:
         ]
 
 
-@deprecated_aliases(judge="evaluate")
 class LeastNodesExpander:
     """Keeps the options that add the fewest nodes."""
 

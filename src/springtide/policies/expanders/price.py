@@ -11,7 +11,6 @@ from math import tanh
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.scaleup.expander import ExpansionOption, OptionVerdict
 from springtide.engine.scheduler.framework.requests import pod_requests
@@ -28,7 +27,6 @@ _PREFERRED_CPU = ((2, 1000), (6, 2000), (20, 4000), (60, 8000), (200, 16000))
 _PREFERRED_CPU_LARGEST = 32000
 
 
-@deprecated_aliases(worth="price_of", preferred="preferred_node_cpu_milli")
 class PriceModel(msgspec.Struct, frozen=True, kw_only=True):
     """Hourly resource prices, used to compare options that schedule different pods.
 
@@ -54,7 +52,6 @@ class PriceModel(msgspec.Struct, frozen=True, kw_only=True):
         return next(fitting, _PREFERRED_CPU_LARGEST)
 
 
-@deprecated_aliases(judge="evaluate")
 class PriceExpander:
     """Keeps the options with the lowest score; an option without a price is dropped."""
 

@@ -8,7 +8,6 @@ from collections.abc import Sequence
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.resource_names import CPU, MEMORY
 from springtide.engine.scaleup.expander import ExpansionOption, OptionVerdict
 from springtide.engine.scheduler.framework.requests import pod_requests
@@ -39,7 +38,6 @@ class Waste(msgspec.Struct, frozen=True, kw_only=True):
         return f"{', '.join(shares[:-1])} and {shares[-1]} stay free"
 
 
-@deprecated_aliases(judge="evaluate")
 class LeastWasteExpander:
     """Keeps the options with the least waste, including exact ties."""
 

@@ -6,7 +6,6 @@ from typing import Final
 
 import numpy as np
 
-from springtide._compat.families import adapt_families
 from springtide.engine.devices.family import DeviceFamily, PodDeviceRequest
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.policy import Ranks
@@ -41,7 +40,7 @@ class FragmentationPolicy:
     """Prefers placements that keep free capacity usable for future pods."""
 
     def __init__(self, families: Mapping[str, DeviceFamily]) -> None:
-        self._families = adapt_families(families)
+        self._families = families
         self._shapes = ShapeHistogram()
         self._device_utilities: dict[str, DeviceUtility] = {}
         self._node_utilities: dict[str, NodeUtility] = {}

@@ -8,7 +8,6 @@ from contextlib import asynccontextmanager
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.json_log import Log
 from springtide.replicas.engine.config import names_victims
@@ -50,7 +49,6 @@ class Identity(msgspec.Struct, frozen=True, kw_only=True):
         return self.index is not None
 
 
-@deprecated_aliases(steady_ms="monotonic_ms")
 class MemberClocks(msgspec.Struct, frozen=True):
     """A monotonic clock and a wall clock."""
 

@@ -8,7 +8,6 @@ from typing import Any, Final, Literal, TypeAlias
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.json_log import Log
 from springtide.replicas.engine.label_messages import AvailabilityChanged, StopRequested
@@ -48,7 +47,6 @@ class _Hooks(msgspec.Struct, frozen=True):
     cleanup: dict[str, list[PolicyHook]]
 
 
-@deprecated_aliases(everybody="all_members", orders="overrides")
 class ReplicaController:
     """Maintains one member's labels and takes part in deciding the replica count.
 

@@ -8,7 +8,6 @@ import asyncio
 from collections.abc import Callable
 from typing import Any, Final, Literal, TypeAlias, get_args
 
-from springtide._compat.members import deprecated_aliases
 from springtide.replicas.engine import providers
 from springtide.replicas.engine.readings import policy_readings
 from springtide.replicas.engine.suggestions import ReplicaSuggestion, clamp_scale_down, combine
@@ -125,7 +124,6 @@ def _add_listener(
     return unsubscribe
 
 
-@deprecated_aliases(see="on_values", tell="notify", pulls="poller", woken="wake")
 class Discovery:
     """Created by `ReplicaController.create_discovery`; its setup reruns after each reload."""
 

@@ -6,7 +6,6 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager
 from typing import Any
 
-from springtide._compat.members import deprecated_aliases
 from springtide.edge.json_log import JsonLogger, Log
 from springtide.edge.machine import MachineClock, MachineWallClock, SeededRng, random_seed
 from springtide.edge.serving import Route
@@ -32,7 +31,6 @@ from springtide.wire.openapi import Endpoint
 from springtide.wire.origin import Origin
 
 
-@deprecated_aliases(exported="exporter")
 class EmbeddedMember:
     """A running member: its `controller`, its metric `observers` and its Prometheus `registry`."""
 

@@ -8,7 +8,6 @@ from typing import Final
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.usage import MachineUsage
 from springtide.replicas.engine.config import policies
@@ -60,7 +59,6 @@ class CollectedMetric(msgspec.Struct, frozen=True, kw_only=True):
     samples: list[tuple[dict[str, str], float]]
 
 
-@deprecated_aliases(figure="member_metric", moment="capture")
 class MemberExporter:
     """A sidecar passes no `load`, because its own process is not what is being scaled."""
 

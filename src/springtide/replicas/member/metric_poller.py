@@ -7,7 +7,6 @@ from typing import Final, Literal, TypeAlias, get_args
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.replicas.engine.config import policies
 from springtide.replicas.engine.poll_schedule import next_pull_ms
 from springtide.replicas.engine.validity import PolicyValues, UnknownValue
@@ -41,13 +40,6 @@ class PolicySubscription(msgspec.Struct, frozen=True):
     is_active: bool
 
 
-@deprecated_aliases(
-    shown="snapshot",
-    came="last_poll",
-    judged="values",
-    unknown="unknown_counts",
-    subscribed="subscriptions",
-)
 class PolicyPull:
     """A policy with its last result, validated values and next poll."""
 

@@ -10,7 +10,6 @@ from typing import Final, Self
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.errors import SpringtideError
 
 UNKNOWN: Final = 0
@@ -26,7 +25,6 @@ class OutdatedVersionError(SpringtideError):
         self.offered = offered
 
 
-@deprecated_aliases(take="record")
 class Versions:
     """The last known version of each object that this member holds or held.
 
@@ -109,7 +107,6 @@ class RemainingState(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         )
 
 
-@deprecated_aliases(left="remaining")
 class Draining:
     """Implements the stateful check from owned objects, requests and sessions.
 

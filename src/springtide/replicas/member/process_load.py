@@ -9,7 +9,6 @@ from contextlib import contextmanager
 from threading import Lock
 from typing import Final
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock
 from springtide.edge.usage import ProcessUsage
 
@@ -79,7 +78,6 @@ class ProcessLoad:
             return self._permille, self._resident_bytes
 
 
-@deprecated_aliases(seen="set_count")
 class RecentTasks:
     """Peak concurrent tasks over the last one to two export intervals.
 

@@ -4,8 +4,6 @@ from typing import Final
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
-
 DRAIN_S_MAX: Final = 24 * 3600.0
 PROXY_DELAY_S: Final = 5.0
 """How long proxies may still send requests to a pod that has left its Service."""
@@ -13,7 +11,6 @@ REPLICAS_MAX: Final = 2**31 - 1
 """The maximum of `spec.replicas`."""
 
 
-@deprecated_aliases(least="minimum", most="maximum")
 class ReplicaLimits(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     """A step limit or maximum of 0 means unlimited."""
 

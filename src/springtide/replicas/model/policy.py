@@ -5,8 +5,6 @@ from typing import Final
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
-
 LOAD_METRIC: Final = "hpa_inflight_requests"
 """The load that a sidecar counts."""
 
@@ -121,7 +119,6 @@ class PolicyFallback(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     failures: int = 3
 
 
-@deprecated_aliases(is_counted="checks_coverage", is_aged="checks_age")
 class MetricPolicy(msgspec.Struct, frozen=True, kw_only=True):
     """A metric to scale by. Zero disables a threshold, step limit or window."""
 

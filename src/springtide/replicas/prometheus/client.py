@@ -14,7 +14,6 @@ from urllib.parse import urlsplit
 import httpx2
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.edge import http
 from springtide.edge.http.bearer import bearer
 from springtide.edge.http.client_factory import HttpClientOwner, describe_error, new_client
@@ -54,7 +53,6 @@ class PrometheusConfig(msgspec.Struct, frozen=True, kw_only=True):
     server_name: str = ""
 
 
-@deprecated_aliases(asked="request_count")
 class PrometheusClient(HttpClientOwner):
     def __init__(self, access: PrometheusConfig) -> None:
         self._config = access

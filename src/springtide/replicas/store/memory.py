@@ -8,7 +8,6 @@ import asyncio
 from collections.abc import Callable, Set
 from typing import Final, Never, Protocol, TypeAlias
 
-from springtide._compat.members import deprecated_aliases
 from springtide.replicas.model.member import Member, ProtectionRecord
 from springtide.replicas.model.values import ValueFolder, ValueKey
 from springtide.replicas.store.errors import StoreUnreachableError
@@ -38,7 +37,6 @@ _NO_STATUS: Final = StatusRead(status=None)
 _NO_VALUES: Final = ValuesRead({})
 
 
-@deprecated_aliases(is_cut="is_partitioned")
 class MemoryStore:
     """One member's connection to a `MemoryBackend`."""
 
@@ -175,7 +173,6 @@ class StoreContents(Protocol):
         ...
 
 
-@deprecated_aliases(away="report_outage", tell="emit_changes")
 class MemoryNotifier:
     """Emits deduplicated store events."""
 

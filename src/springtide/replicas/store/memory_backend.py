@@ -5,7 +5,6 @@ from typing import Final
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock
 from springtide.replicas.model.member import Member, ProtectionRecord
 from springtide.replicas.model.status import ScalingStatus
@@ -33,9 +32,6 @@ class _Lock(msgspec.Struct, frozen=True, kw_only=True):
     expires_s: float
 
 
-@deprecated_aliases(
-    next_end_s="next_expiry_s", changed="wait_for_change", enter="register", take="acquire"
-)
 class MemoryBackend:
     def __init__(self, clock: Clock, *, member_ttl_s: float = MEMBER_TTL_S) -> None:
         self.clock = clock

@@ -3,11 +3,9 @@
 import asyncio
 from collections.abc import Set
 
-from springtide._compat.members import deprecated_aliases
 from springtide.replicas.model.values import ValueFolder
 
 
-@deprecated_aliases(at="replace", until_other="wait_for_change")
 class WatchedFolders:
     def __init__(self) -> None:
         self.folders: frozenset[ValueFolder] = frozenset()

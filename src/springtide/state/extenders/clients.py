@@ -106,7 +106,7 @@ def _open_clients(
     stack: ExitStack,
 ) -> ExtenderClients:
     # Imported late: it takes as long as a small plan, and most plans call no extender.
-    from springtide.edge.http import BatchClient  # noqa: PLC0415
+    from springtide.edge.http.batch_client import BatchClient  # noqa: PLC0415
     from springtide.state.extenders import http_filter, request_bodies  # noqa: PLC0415
 
     config = decoded.scheduler

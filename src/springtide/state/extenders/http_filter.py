@@ -14,16 +14,14 @@ from msgspec.structs import replace
 from springtide.base.clock import Clock
 from springtide.base.verbosity import LogLevel, NullLogger, VerboseLogger
 from springtide.edge.http import (
-    CONCURRENCY_MAX,
-    BatchClient,
     HttpConfigError,
     HttpError,
     HttpStatusError,
-    HttpTarget,
     HttpTimeoutError,
     HttpUnreachableError,
     client_context,
 )
+from springtide.edge.http.batch_client import CONCURRENCY_MAX, BatchClient, HttpTarget
 from springtide.engine.placement.extenders import ExtenderFailure, ExtenderQuery, ExtenderResult
 from springtide.model.pod import PodSpec
 from springtide.model.problem import InputProblem

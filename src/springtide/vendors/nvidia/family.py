@@ -5,8 +5,6 @@ from collections.abc import Hashable, Mapping
 import numpy as np
 import numpy.typing as npt
 
-from springtide._compat.families import RENAMED_METHODS
-from springtide._compat.members import deprecated_aliases
 from springtide.engine.devices.checks import rejection_of_codes
 from springtide.engine.devices.family import (
     AdmissionAdditions,
@@ -39,7 +37,6 @@ from springtide.vendors.nvidia.request import ANNOTATIONS, NvidiaPodRequest, par
 from springtide.vendors.nvidia.usage import shares_of
 
 
-@deprecated_aliases(**RENAMED_METHODS)
 class Nvidia:
     """See `DeviceFamily` for the methods' contracts."""
 

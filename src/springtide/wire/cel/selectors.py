@@ -4,7 +4,6 @@ from collections.abc import Mapping
 from functools import lru_cache
 from typing import Final
 
-from springtide._compat.members import deprecated_aliases
 from springtide.model.resource_slices import DeviceProperties, DeviceSelectorError
 from springtide.wire.cel.program import CelProgram, CompileFailure
 from springtide.wire.cel.variables import NO_DOMAIN, device_variables
@@ -12,7 +11,6 @@ from springtide.wire.cel.variables import NO_DOMAIN, device_variables
 PROGRAMS_MAX: Final = 1024
 
 
-@deprecated_aliases(fault_of="compile_error")
 class CelEvaluator:
     """Caches programs, and the last device's variables for its further selectors."""
 

@@ -4,7 +4,6 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.wire.errors import MalformedObjectError
 
 MASTERS: Final = "system:masters"
@@ -17,7 +16,6 @@ TOKEN_REVIEWS_PATH: Final = "/apis/authentication.k8s.io/v1/tokenreviews"  # noq
 ACCESS_REVIEWS_PATH: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 
 
-@deprecated_aliases(as_known="as_authenticated")
 class UserInfo(msgspec.Struct, frozen=True, kw_only=True):
     """A hashable Kubernetes user identity."""
 

@@ -12,7 +12,6 @@ from typing import Any, Final, TypeVar
 import msgspec
 from msgspec import Raw
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base import quantity
 from springtide.model.node import NodeImage
 from springtide.model.pod import PodResize, PodSpec
@@ -41,7 +40,6 @@ fragment_key: Final = msgspec.json.Encoder().encode
 """Joins raw fragments and plain values into a cache key, much faster than copying each fragment."""
 
 
-@deprecated_aliases(known_spec="cached_spec")
 class DecodeCache:
     """Converted fragments keyed by their bytes, and interned pod specs.
 

@@ -15,7 +15,6 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base import kueue_keys
 from springtide.model import gang
 from springtide.model.capacity_request import TemplateRef
@@ -116,7 +115,6 @@ def _no_json() -> msgspec.Raw:
     return msgspec.Raw(b"{}")
 
 
-@deprecated_aliases(selecting="pod_selectors", parts="cache", read="read_counts")
 class ObjectCollector:
     """Decoded objects by name.
 

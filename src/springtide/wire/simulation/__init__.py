@@ -63,14 +63,3 @@ __all__ = [
     "simulation_error",
     "simulation_result",
 ]
-# Deprecated names, resolved by `_compat`, which `import *` must still provide.
-__all__ += [
-    "Annotated",
-    "Call",
-    "InvalidBody",
-    "InvalidCall",
-    "MalformedCall",
-    "StandingPod",
-    "read_call",
-    "read_standing",
-]

@@ -14,7 +14,6 @@ from bisect import bisect
 from collections.abc import Callable, Container, Iterable
 from typing import Final
 
-from springtide._compat.members import deprecated_aliases
 from springtide.wire.snapshot.words import PART, is_address, is_key_known, is_model, is_value
 
 LENGTH: Final = 10
@@ -33,7 +32,6 @@ _KEPT_NAMESPACES: Final = ("default", "kube-system", "mindx-dl")
 _RANK_LETTERS: Final = "aeln"
 
 
-@deprecated_aliases(given="mapping", know="register")
 class Pseudonyms:
     """The pseudonyms of one key; `known` has the registered words and the device IDs seen.
 

@@ -7,7 +7,7 @@ import pytest
 
 from springtide.apps.extender.endpoints import ENDPOINTS
 from springtide.apps.extender_access import RestrictedAccess
-from springtide.apps.simulation import SimulationClocks
+from springtide.apps.simulation.access import SimulationClocks
 from springtide.edge.machine import MachineClock, MachineWallClock
 from springtide.edge.serving import ServerCertificates
 from springtide.wire.config.extender import AccessEntry

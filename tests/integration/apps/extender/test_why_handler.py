@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from springtide.apps.extender import ExtenderSettings, PlacementSettings
-from springtide.apps.why import WhyReport
+from springtide.apps.why.report import WhyReport
 from springtide.state.registry import PlacementPolicies
 from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.harness.extender import (

@@ -3,7 +3,7 @@
 import pytest
 
 from springtide.edge.cluster import ForbiddenError, Interrupted
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from tests.support.builders.gang_objects import add_objects, operator_workload
 from tests.support.fakes.cloud import Pool
 from tests.support.harness.scaled_gangs import ScaledGangs, stock_pool

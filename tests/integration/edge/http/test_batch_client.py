@@ -5,15 +5,13 @@ import gzip
 import pytest
 
 from springtide.edge.http import (
-    CONCURRENCY_MAX,
-    BatchClient,
     HttpError,
     HttpStatusError,
-    HttpTarget,
     HttpTimeoutError,
     HttpUnreachableError,
     ResponseTooLargeError,
 )
+from springtide.edge.http.batch_client import CONCURRENCY_MAX, BatchClient, HttpTarget
 from tests.support.fakes.scripted_server import Body, ScriptedReply, ScriptedServer, scripted_server
 
 LONG_S = 20.0

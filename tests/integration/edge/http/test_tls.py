@@ -6,14 +6,8 @@ from pathlib import Path
 import pytest
 import trustme
 
-from springtide.edge.http import (
-    BatchClient,
-    HttpConfigError,
-    HttpError,
-    HttpTarget,
-    HttpUnreachableError,
-    client_context,
-)
+from springtide.edge.http import HttpConfigError, HttpError, HttpUnreachableError, client_context
+from springtide.edge.http.batch_client import BatchClient, HttpTarget
 from springtide.model.scheduler_config import ExtenderTLSConfig
 from tests.support.fakes.scripted_server import ScriptedReply, ScriptedServer, scripted_server
 

@@ -4,7 +4,8 @@ import json
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from springtide.apps.plan import PlanReport, PlanRequest, run
+from springtide.apps.plan.report import PlanReport
+from springtide.apps.plan.run import PlanRequest, run
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.source import InputSource

@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 import trustme
 
-from springtide.apps.plan import PlanReport
+from springtide.apps.plan.report import PlanReport
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.wire.errors import InvalidDocumentError
 from tests.integration.state.extenders.harness import (

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from springtide.apps.plan import PlanRequest, run
+from springtide.apps.plan.run import PlanRequest, run
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 from tests.integration.state.extenders.harness import (

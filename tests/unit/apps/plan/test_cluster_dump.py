@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from springtide.apps.plan import PlanReport, PlanRequest, run
+from springtide.apps.plan.report import PlanReport
+from springtide.apps.plan.run import PlanRequest, run
 from springtide.edge import files
 from springtide.state.assemble import assemble
 from springtide.state.registry import PlacementPolicies, build_families

@@ -5,7 +5,8 @@ from typing import Any
 
 import pytest
 
-from springtide.apps.plan import PlanReport, PlanRequest, run
+from springtide.apps.plan.report import PlanReport
+from springtide.apps.plan.run import PlanRequest, run
 from springtide.engine.scaleup.inputs import ScaleUpLimits, ScaleUpOptions
 from springtide.engine.scaleup.quotas import CapacityQuota
 from springtide.wire.documents import decode

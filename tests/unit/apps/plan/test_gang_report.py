@@ -5,8 +5,8 @@ from collections.abc import Sequence
 import pytest
 from msgspec.structs import replace
 
-from springtide.apps.plan import PlanReport, PlanRequest, run
-from springtide.apps.plan.report import GangReport
+from springtide.apps.plan.report import GangReport, PlanReport
+from springtide.apps.plan.run import PlanRequest, run
 from springtide.model.gang import GangApi, PodGroup
 from springtide.model.node_group import NodeGroup
 from springtide.model.pod import GangLink, Pod

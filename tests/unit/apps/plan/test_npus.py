@@ -5,8 +5,8 @@ from typing import Any
 
 import pytest
 
-from springtide.apps.plan import PlanReport, PlanRequest, run
-from springtide.apps.plan.run import InvalidInputError
+from springtide.apps.plan.report import PlanReport
+from springtide.apps.plan.run import InvalidInputError, PlanRequest, run
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 from tests.support.fakes.clock import FirstRng, FixedClock

@@ -5,8 +5,8 @@ from functools import partial
 import pytest
 from msgspec import UNSET
 
-from springtide.apps.plan import PlanReport, PlanRequest, run
-from springtide.apps.plan.report import SchedulingReport
+from springtide.apps.plan.report import PlanReport, SchedulingReport
+from springtide.apps.plan.run import PlanRequest, run
 from springtide.cli.output.layout import TableStyle
 from springtide.cli.output.progress import CommandTimings
 from springtide.cli.plan.table import render

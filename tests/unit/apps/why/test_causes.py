@@ -3,10 +3,10 @@
 import pytest
 from msgspec.structs import replace
 
-from springtide.apps.why import WhyRequest, run
 from springtide.apps.why.report import PodWhy
+from springtide.apps.why.run import WhyRequest, run
 from springtide.base.taints import Taint
-from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.changes import ChangeKind
 from springtide.model.node import Node
 from springtide.model.pod import Pod, StatusReason
 from springtide.model.storage import CsiNode

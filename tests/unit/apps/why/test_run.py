@@ -3,12 +3,12 @@
 import pytest
 from msgspec.structs import replace
 
-from springtide.apps.why import WhyReport, WhyRequest, run
-from springtide.apps.why.report import PodWhy, State
+from springtide.apps.why.report import PodWhy, State, WhyReport
+from springtide.apps.why.run import WhyRequest, run
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.selection.pod_selection import UnknownPodError
 from springtide.base.taints import Taint
-from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.changes import ChangeKind
 from springtide.model.gang import GangApi
 from springtide.model.node import Node
 from springtide.model.pod import GangLink, Pod

@@ -16,7 +16,7 @@ from springtide.apps.why.report import (
 from springtide.cli.output.layout import ROWS_MAX, TableStyle
 from springtide.cli.output.progress import CommandTimings
 from springtide.cli.why.table import render
-from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.changes import ChangeKind
 from springtide.state.reporting.sections import GroupVerdict, InputReport
 
 TIMES = CommandTimings(reading_s=0.084, computing_s=0.021)

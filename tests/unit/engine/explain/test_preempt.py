@@ -1,6 +1,6 @@
 """Device-aware preemption suggestions."""
 
-from springtide.engine.explain import ChangeKind, SuggestedChange
+from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from tests.support.builders.records import anti_affinity_to, cards, node, pod

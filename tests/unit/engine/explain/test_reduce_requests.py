@@ -2,7 +2,7 @@
 
 from msgspec.structs import replace
 
-from springtide.engine.explain import ChangeKind, SuggestedChange
+from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from tests.support.builders.records import card, cards, node, pod, resources

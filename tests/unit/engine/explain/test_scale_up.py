@@ -3,7 +3,7 @@
 from msgspec.structs import replace
 
 from springtide.base.taints import Taint
-from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.changes import ChangeKind
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.pod import Pod

@@ -1,7 +1,7 @@
 """Suggestions to add tolerations or restore nodes."""
 
 from springtide.base.taints import Taint, Toleration
-from springtide.engine.explain import ChangeKind, SuggestedChange
+from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from tests.support.builders.records import node, pod

@@ -7,13 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from springtide.engine.scaledown import (
-    NodeRemoval,
-    ScaleDownOptions,
-    ScaleDownPlanner,
-)
 from springtide.engine.scaledown.budgets import within_budgets
 from springtide.engine.scaledown.eligibility import EligibilityChecker
+from springtide.engine.scaledown.inputs import ScaleDownOptions
+from springtide.engine.scaledown.planner import ScaleDownPlanner
+from springtide.engine.scaledown.results import NodeRemoval
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.scale_down import scale_down_input
 from tests.support.builders.gpu_clusters import GPU, dra_node, hami_node, node_groups, plain_node

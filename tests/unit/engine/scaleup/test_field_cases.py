@@ -6,8 +6,8 @@ from functools import partial
 import pytest
 from msgspec.structs import replace
 
-from springtide.apps.plan import PlanReport, PlanRequest, run
-from springtide.apps.plan.report import GroupReport
+from springtide.apps.plan.report import GroupReport, PlanReport
+from springtide.apps.plan.run import PlanRequest, run
 from springtide.base.selectors import parse_selector
 from springtide.base.taints import Taint
 from springtide.engine.placement.classes import PodClassifier

@@ -7,8 +7,9 @@ import pytest
 from prometheus_client import CollectorRegistry
 
 from springtide.edge.serving import HttpRequest
-from springtide.replicas.apps.sidecar import ApplicationClient, SidecarHandlers, endpoints
-from springtide.replicas.apps.sidecar.handlers import ADMIN
+from springtide.replicas.apps.sidecar import endpoints
+from springtide.replicas.apps.sidecar.application import ApplicationClient
+from springtide.replicas.apps.sidecar.handlers import ADMIN, SidecarHandlers
 from springtide.replicas.wire.config.member import ApplicationEntry, application_from_flags
 from tests.support.fakes.sidecar_pod import DRAIN, PAGE, REFUSED, FakeWorker, set_later
 from tests.support.harness.members import MemberLog

@@ -9,7 +9,7 @@ import pytest
 
 from springtide.edge.http import HttpUnreachableError
 from springtide.edge.http.errors import HttpStatusError
-from springtide.replicas.apps.sidecar import ApplicationClient
+from springtide.replicas.apps.sidecar.application import ApplicationClient
 from springtide.replicas.member.callbacks import Callback
 from springtide.replicas.wire.config.member import ApplicationEntry, RequestsEntry
 

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from springtide.edge.http import HttpUnreachableError
 from springtide.replicas import MemberLost
-from springtide.replicas.apps.sidecar import ApplicationClient
+from springtide.replicas.apps.sidecar.application import ApplicationClient
 from springtide.replicas.wire.config.member import ApplicationEntry
 from tests.support.harness.members import fleet
 

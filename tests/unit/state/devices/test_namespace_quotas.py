@@ -7,11 +7,11 @@ import pytest
 
 from springtide.apps.headroom import HeadroomRequest
 from springtide.apps.headroom import run as run_headroom
-from springtide.apps.plan import PlanReport, PlanRequest, run
-from springtide.apps.plan.report import QuotaReport
-from springtide.apps.why import WhyRequest
-from springtide.apps.why import run as why
-from springtide.engine.explain import ChangeKind
+from springtide.apps.plan.report import PlanReport, QuotaReport
+from springtide.apps.plan.run import PlanRequest, run
+from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.run import run as why
+from springtide.engine.explain.changes import ChangeKind
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.source import InputSource
 from tests.support.fakes.clock import FirstRng, FixedClock

@@ -2,8 +2,8 @@
 
 import pytest
 
-from springtide.engine.scaledown import ScaleDownOptions
 from springtide.engine.scaledown.drainability import DrainRules
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.scale_down import scale_down_input
 from tests.support.harness.gang_commands import (

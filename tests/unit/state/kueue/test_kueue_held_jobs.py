@@ -5,7 +5,7 @@ import json
 import msgspec
 import pytest
 
-from springtide.apps.plan import PlanRequest, run
+from springtide.apps.plan.run import PlanRequest, run
 from springtide.edge.machine import MachineClock, SeededRng
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource

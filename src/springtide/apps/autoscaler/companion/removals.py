@@ -19,8 +19,8 @@ from springtide.apps.autoscaler.companion.swings import Swings
 from springtide.apps.autoscaler.explanations import kept_node
 from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.apps.autoscaler.simulation_types import Simulation
-from springtide.engine.scaledown import NodeRemoval, Unremovable, UnremovableReason
 from springtide.engine.scaledown.consolidation import Consolidation, is_busy
+from springtide.engine.scaledown.results import NodeRemoval, Unremovable, UnremovableReason
 from springtide.engine.scaledown.unneeded import UNREMOVABLE, UnneededNodes
 from springtide.state.pool_holds import SCHEDULE_STEP_S
 from springtide.wire.k8s.capacity_holds import Disruption

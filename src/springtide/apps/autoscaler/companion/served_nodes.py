@@ -16,15 +16,11 @@ from springtide.apps.autoscaler.settings import AutoscalerSettings
 from springtide.apps.autoscaler.simulation_types import SimulationInput
 from springtide.base.annotations import PROTECTED_WITH
 from springtide.engine.autoscaler.nominations import hold_nominated
-from springtide.engine.scaledown import (
-    ScaleDownInput,
-    ScaleDownOptions,
-    Unremovable,
-    UnremovableReason,
-)
 from springtide.engine.scaledown.consolidation import Consolidation, check_node, consolidate
 from springtide.engine.scaledown.eligibility import EligibilityChecker
+from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import RemovalSimulator, destination_rows
+from springtide.engine.scaledown.results import Unremovable, UnremovableReason
 from springtide.engine.scaledown.reuse import workload
 from springtide.engine.scaledown.unneeded import live_reason
 from springtide.engine.scaleup.plan_types import ScaleUpPlan

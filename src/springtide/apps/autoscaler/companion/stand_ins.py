@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.autoscaler.companion.served_nodes import ServedNodes
-from springtide.engine.scaledown import as_pending
+from springtide.engine.scaledown.rescheduler import as_pending
 from springtide.engine.scaledown.results import BlockingReason
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.model.node_labels import INSTANCE_TYPE

@@ -15,10 +15,9 @@ from springtide.apps.autoscaler.companion import stand_ins
 from springtide.apps.autoscaler.companion.served_nodes import ServedNodes
 from springtide.apps.autoscaler.explanations import kept_node
 from springtide.apps.autoscaler.settings import AutoscalerSettings
-from springtide.engine.scaledown import Unremovable, UnremovableReason
 from springtide.engine.scaledown.backoff import DrainBackoff
 from springtide.engine.scaledown.drainability import DRAIN_TAINTS
-from springtide.engine.scaledown.results import BlockingReason
+from springtide.engine.scaledown.results import BlockingReason, Unremovable, UnremovableReason
 from springtide.engine.scaleup.plan_types import ScaleUpPlan
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.overlay import Overlay

@@ -8,7 +8,6 @@ from typing import Final
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.simulation.bounds import SimulationBounds
 from springtide.engine.simulation.evaluator import DeviceEvaluator, DeviceOnlyPolicies
@@ -26,7 +25,6 @@ DEFAULT_POLICIES: Final = PlacementPolicies()
 """HAMi's default policies."""
 
 
-@deprecated_aliases(sight="inspector")
 class SimulationContext(msgspec.Struct, frozen=True, kw_only=True):
     """Configuration and caches shared by simulations.
 

@@ -10,7 +10,6 @@ from typing import Any, Final
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.apps.simulation.sessions import operations
 from springtide.apps.simulation.sessions.context import SimulationContext
 from springtide.apps.simulation.sessions.decoder import RequestDecoder
@@ -46,7 +45,6 @@ class RequestTime(msgspec.Struct, frozen=True, kw_only=True):
     unix_s: float
 
 
-@deprecated_aliases(rules="context")
 class SimulationService:
     def __init__(self, rules: SimulationContext, clock: Clock) -> None:
         """`clock` is used only for the time limit of estimates."""

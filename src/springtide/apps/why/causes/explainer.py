@@ -11,10 +11,14 @@ from springtide.apps.why.wording.compose import ClassExplanation, compose_explan
 from springtide.apps.why.wording.demand import Demands
 from springtide.apps.why.wording.obstacle import find_obstacle
 from springtide.apps.why.wording.pools import Pools
-from springtide.engine.explain import ExplainInput, PodExplanation, explain
 from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.explain.device_results import confirmed_rows
-from springtide.engine.explain.explanation import with_templates
+from springtide.engine.explain.explanation import (
+    ExplainInput,
+    PodExplanation,
+    explain,
+    with_templates,
+)
 from springtide.engine.explain.moves import MoveSearch, device_resource
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message

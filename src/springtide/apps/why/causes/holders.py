@@ -11,7 +11,7 @@ from springtide.apps.why.report import State
 from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.demand import main_request
 from springtide.base.timestamps import parse_timestamp
-from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.explain.tolerations import tolerating_all
 from springtide.engine.placement.account import Account, pod_amounts
 from springtide.engine.placement.schedulable import fill_nodes

@@ -14,7 +14,7 @@ from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.pod_status import (
     with_stall,
 )
-from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.changes import ChangeKind
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.scale_up_status import ScaleUpStatus

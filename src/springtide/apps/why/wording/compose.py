@@ -25,10 +25,9 @@ from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.obstacle import describe_obstacle
 from springtide.apps.why.wording.pools import Pools, describe_leaving
 from springtide.base.formatting import pluralize
-from springtide.engine.explain import PodExplanation, SuggestedChange
-from springtide.engine.explain.changes import ChangeKind, ObstacleKind
+from springtide.engine.explain.changes import ChangeKind, ObstacleKind, SuggestedChange
 from springtide.engine.explain.device_results import DeviceResult, devices_on
-from springtide.engine.explain.explanation import RowsVerdict, describe_rejection
+from springtide.engine.explain.explanation import PodExplanation, RowsVerdict, describe_rejection
 from springtide.engine.explain.units import join_truncated
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables

@@ -14,11 +14,10 @@ from springtide.apps.why.wording.demand import format_quantity, round_amount
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.resource_names import PODS
 from springtide.base.taints import format_taint
-from springtide.engine.explain import ExplainInput, PodExplanation
 from springtide.engine.explain.changes import ObstacleKind
 from springtide.engine.explain.conflicts import conflicting_pods
 from springtide.engine.explain.device_changes import suggest_repairs
-from springtide.engine.explain.explanation import describe_rejection
+from springtide.engine.explain.explanation import ExplainInput, PodExplanation, describe_rejection
 from springtide.engine.explain.nearest import (
     UNSUITABLE,
     RejectedRows,

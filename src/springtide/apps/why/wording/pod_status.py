@@ -9,7 +9,7 @@ from springtide.apps.why.report import OverdueStep, PodWhy, State
 from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.advice import sentence, wait_for_nodes
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.explain import ChangeKind
+from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.explain.units import format_memory, join_truncated
 from springtide.engine.templates.launch import companion_remedy
 from springtide.model.admission import Admission

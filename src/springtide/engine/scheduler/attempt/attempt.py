@@ -11,7 +11,6 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from springtide._compat.members import deprecated_aliases
 from springtide.engine.scheduler.attempt.post_filter import (
     PostFilterResult,
     deallocation_message,
@@ -56,7 +55,6 @@ class AttemptContext(msgspec.Struct, frozen=True, kw_only=True):
     evictable: EvictablePods = EvictablePods(residents=PodsByNode())
 
 
-@deprecated_aliases(refusals="rejections")
 class SchedulingAttempt(msgspec.Struct, frozen=True, kw_only=True):
     """The result of scheduling one pod.
 

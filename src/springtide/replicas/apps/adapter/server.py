@@ -10,7 +10,6 @@ from functools import partial
 import msgspec
 from prometheus_client import CollectorRegistry
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, WallClock
 from springtide.edge.json_log import Log
 from springtide.edge.kube.authorization import Authorizer
@@ -32,7 +31,6 @@ class AdapterClocks(msgspec.Struct, frozen=True):
     calendar: WallClock
 
 
-@deprecated_aliases(tables="samples", identity="authenticator", surface="handlers")
 class AdapterServer:
     def __init__(
         self,

@@ -12,7 +12,6 @@ from typing import Final, Protocol, assert_never
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock
 from springtide.edge.files import FileUnwritableError
 from springtide.edge.json_log import Log
@@ -146,7 +145,6 @@ class ActionRecord(msgspec.Struct, frozen=True, kw_only=True):
     outcome: str
 
 
-@deprecated_aliases(tell="process", orders="history", blind="observation_error")
 class ExecutorDriver:
     """`observation_error` is empty while members can be observed."""
 

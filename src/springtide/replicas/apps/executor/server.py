@@ -6,7 +6,6 @@ from typing import Final
 import msgspec
 from prometheus_client import CollectorRegistry
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock
 from springtide.edge.json_log import Log
 from springtide.edge.serving import HealthCheck, HttpRequest, HttpResponse, Listener, Route
@@ -123,7 +122,6 @@ class ExecutorSettings(msgspec.Struct, frozen=True, kw_only=True):
     timeout_s: float = 10.0
 
 
-@deprecated_aliases(surface="handlers")
 class ExecutorServer:
     def __init__(
         self,

@@ -8,7 +8,6 @@ from typing import Any, Final
 
 from prometheus_client import CollectorRegistry, Counter, Histogram
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock
 from springtide.edge.json_log import Log
 from springtide.edge.kube.transport import ApiTransport
@@ -123,7 +122,6 @@ def _error_response(text: str, code: int) -> HttpResponse:
     return HttpResponse(body=admission.deny_response(None, text, code=code))
 
 
-@deprecated_aliases(surface="handlers")
 class GuardServer:
     def __init__(
         self,

@@ -4,7 +4,6 @@ from enum import StrEnum
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath, format_path
 
@@ -58,7 +57,6 @@ class ManifestOutput(StrEnum):
     PATCH = "patch"
 
 
-@deprecated_aliases(stops="blocks")
 class LintFinding(msgspec.Struct, frozen=True, kw_only=True):
     """An error (`is_fault`) or a warning.
 

@@ -12,9 +12,9 @@ from typing import Any, Final, Never, assert_never
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.backoff import backoff_delays
-from springtide.edge.http import CallbackClient, HttpError, HttpUnreachableError
+from springtide.edge.http import HttpError, HttpUnreachableError
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.edge.json_log import Log
 from springtide.replicas import (
     Complaint,
@@ -56,7 +56,6 @@ RETRY_S_MAX: Final = 5.0
 _COALESCED: Final = (TargetChanged, ReadyChanged, LeaderChanged, MembersChanged, RoundChanged)
 
 
-@deprecated_aliases(join="register")
 class ApplicationClient:
     def __init__(
         self,

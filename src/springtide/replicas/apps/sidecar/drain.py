@@ -4,7 +4,8 @@ import asyncio
 from http import HTTPStatus
 from typing import Final, Protocol
 
-from springtide.edge.http import CallbackClient, HttpError, HttpStatusError
+from springtide.edge.http import HttpError, HttpStatusError
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.edge.json_log import Log
 from springtide.replicas.apps.sidecar.requests import POLL_S
 from springtide.replicas.member.problems import ProblemLog

@@ -7,7 +7,6 @@ from typing import Final, TypeVar
 import msgspec
 from prometheus_client import CollectorRegistry
 
-from springtide._compat.members import deprecated_aliases
 from springtide.edge.http import HttpConfigError, bearer
 from springtide.edge.json_log import Log
 from springtide.edge.serving import (
@@ -64,7 +63,6 @@ _NO_TOKEN: Final = text_response(
 T = TypeVar("T")
 
 
-@deprecated_aliases(calls="routes", pages="metrics_routes")
 class SidecarHandlers:
     def __init__(
         self,

@@ -12,7 +12,8 @@ from prometheus_client.core import GaugeMetricFamily
 from prometheus_client.registry import Collector
 
 from springtide.base.clock import WallClock
-from springtide.edge.http import CallbackClient, HttpError, HttpStatusError, HttpUnreachableError
+from springtide.edge.http import HttpError, HttpStatusError, HttpUnreachableError
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.edge.json_log import Log
 from springtide.edge.serving import HttpRequest, HttpResponse, Route, text_response
 from springtide.replicas.apps.sidecar.cost_writer import CostWriter

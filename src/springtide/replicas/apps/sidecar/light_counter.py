@@ -5,7 +5,8 @@ import math
 from typing import Final
 from urllib.parse import urlsplit
 
-from springtide.edge.http import CallbackClient, HttpError
+from springtide.edge.http import HttpError
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.edge.json_log import Log
 from springtide.replicas.apps.sidecar.arrivals import STILL_ARRIVING, ArrivalWatch
 from springtide.replicas.apps.sidecar.requests import (

@@ -6,7 +6,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.edge.http import CallbackClient, HttpError
+from springtide.edge.http import HttpError
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.edge.json_log import Log
 from springtide.edge.machine import MachineWallClock
 from springtide.replicas.apps.sidecar.arrivals import ArrivalWatch

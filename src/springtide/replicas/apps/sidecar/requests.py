@@ -17,7 +17,8 @@ from typing import TYPE_CHECKING, Final, Never
 
 import msgspec
 
-from springtide.edge.http import CallbackClient, HttpError
+from springtide.edge.http import HttpError
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.edge.http.errors import HttpStatusError, MalformedHttpResponseError
 from springtide.replicas.apps.sidecar.arrivals import STILL_ARRIVING, ArrivalWatch
 from springtide.replicas.apps.sidecar.page_samples import (

@@ -5,8 +5,6 @@ from typing import Final
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
-
 
 class GuardReason(StrEnum):
     HOLDS_STATE = "HoldsState"
@@ -14,7 +12,6 @@ class GuardReason(StrEnum):
     WORKLOAD_UNREAD = "WorkloadUnread"
 
 
-@deprecated_aliases(is_lowering="is_scale_down")
 class ReplicaChange(msgspec.Struct, frozen=True, kw_only=True):
     """`autoscaler` names the HPA if the change is to its `maxReplicas`."""
 

@@ -5,8 +5,6 @@ from enum import StrEnum
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
-
 
 class MetricRole(StrEnum):
     """The meaning of a metric.
@@ -26,7 +24,6 @@ class Aggregator(StrEnum):
     SUM = "sum"
 
 
-@deprecated_aliases(place_labels="key_labels")
 class MetricDefinition(msgspec.Struct, frozen=True, kw_only=True):
     """A metric that the adapter serves.
 

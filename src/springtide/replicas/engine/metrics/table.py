@@ -8,7 +8,6 @@ from typing import Final
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.replicas.engine.metrics.records import LabeledSample, MetricDefinition
 
 STEP_SAMPLES: Final = 1000
@@ -17,7 +16,6 @@ SampleKey = tuple[str, ...]
 EMPTY: Final[tuple[LabeledSample, ...]] = ()
 
 
-@deprecated_aliases(is_clear="is_unambiguous")
 class SampleTable(msgspec.Struct, frozen=True, kw_only=True):
     """Samples by workload, and the series `names` they were found under.
 

@@ -4,7 +4,6 @@ from collections.abc import Set
 from types import TracebackType
 from typing import Final, Never, Self
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Rng
 from springtide.edge.http import HttpConfigError
 from springtide.edge.http.tls_config import files_of
@@ -78,7 +77,6 @@ class EtcdValues:
         return bool(existing.kvs) or siblings.count < VALUES_MAX
 
 
-@deprecated_aliases(asked="request_count")
 class EtcdStore:
     """Use as an async context manager. Raises `HttpConfigError` for invalid settings."""
 

@@ -7,7 +7,6 @@ from typing import Final
 
 import msgspec
 
-from springtide._compat.members import deprecated_aliases
 from springtide.base.clock import Clock, Rng, WallClock
 from springtide.replicas.store.port import CONFIRM_S
 
@@ -16,12 +15,6 @@ RETRY_S: Final = 1.0
 _JITTER_STEPS: Final = 1 << 16
 
 
-@deprecated_aliases(
-    confirm_again_s="confirm_delay_s",
-    answer_s_max="request_timeout_s",
-    written_now="lease_timestamp",
-    before_again="sleep_before_retry",
-)
 class KubernetesStoreTiming(msgspec.Struct, frozen=True, kw_only=True):
     """Expiry uses the monotonic `clock`; the wall clock only supplies Lease timestamps.
 

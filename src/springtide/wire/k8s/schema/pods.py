@@ -2,7 +2,6 @@
 
 from msgspec import Raw
 
-from springtide._compat.members import deprecated_aliases
 from springtide.wire.k8s.schema.meta import (
     ABSENT,
     ApiStruct,
@@ -51,7 +50,6 @@ class EmptyDir(ApiStruct, frozen=True):
     medium: str = ""
 
 
-@deprecated_aliases(decides="affects_filtering")
 class Volume(ApiStruct, frozen=True):
     """The volume sources that affect filtering, scoring or scale-down."""
 

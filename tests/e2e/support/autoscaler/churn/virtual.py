@@ -11,7 +11,7 @@ from math import ceil, inf
 from random import Random
 
 from springtide.edge.cluster import EvictionBlockedError
-from springtide.engine.scaledown import ScaleDownOptions
+from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.state.informers import watched_resources
 from springtide.wire.k8s.api_resources import (
     CAPACITY_BUFFERS,

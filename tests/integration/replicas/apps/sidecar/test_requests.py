@@ -9,8 +9,10 @@ from unittest.mock import AsyncMock, Mock
 import pytest
 import trustme
 
-from springtide.edge.http import CallbackClient, HttpError
-from springtide.replicas.apps.sidecar import ApplicationClient, application
+from springtide.edge.http import HttpError
+from springtide.edge.http.callback_client import CallbackClient
+from springtide.replicas.apps.sidecar import application
+from springtide.replicas.apps.sidecar.application import ApplicationClient
 from springtide.replicas.apps.sidecar.requests import RequestCounter
 from springtide.replicas.member.callbacks import Callback, Failed
 from springtide.replicas.member.prestop import PreStopHook

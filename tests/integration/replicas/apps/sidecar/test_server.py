@@ -11,7 +11,7 @@ import pytest
 from msgspec.structs import replace
 from prometheus_client.parser import text_string_to_metric_families
 
-from springtide.edge.http import CallbackClient
+from springtide.edge.http.callback_client import CallbackClient
 from springtide.edge.machine import MachineClock, MachineWallClock
 from springtide.edge.serving import (
     BodyBudget,
@@ -22,9 +22,9 @@ from springtide.edge.serving import (
     server_for,
 )
 from springtide.replicas import Identity, MemberLost, ReplicaController, TargetChanged
-from springtide.replicas.apps.sidecar import ApplicationClient, SidecarHandlers
-from springtide.replicas.apps.sidecar.application import event_payload
+from springtide.replicas.apps.sidecar.application import ApplicationClient, event_payload
 from springtide.replicas.apps.sidecar.endpoints import ENDPOINTS, openapi
+from springtide.replicas.apps.sidecar.handlers import SidecarHandlers
 from springtide.replicas.member.collector import build_registry
 from springtide.replicas.model.limits import RoundSchedule
 from springtide.replicas.model.member import ProtectionRecord
