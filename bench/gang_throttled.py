@@ -90,7 +90,7 @@ def measure() -> Iterator[Figure]:
             plane.start("kube-scheduler")
             with _trial(plane, proxy, "kube-scheduler"):
                 kube.append(_bind(plane, times, f"kube-{number}", KUBE_SCHEDULER))
-            cluster.start("gang", "run", "--no-leader-elect", kubeconfig=proxy.kubeconfig)
+            cluster.start("gang", "run", "--leader-elect=false", kubeconfig=proxy.kubeconfig)
             eventually(lambda: cluster.metric("gang", "cycle_duration_seconds_count"), bool)
             with _trial(plane, proxy, "gang"):
                 ours.append(_bind(plane, times, f"ours-{number}", GANG_SCHEDULER))

@@ -79,7 +79,7 @@ def serving(pki: SimulationPki, *, is_subprocess: bool = False) -> Iterator[tupl
     files = pki.files
     command = [
         sys.executable, "-m", "springtide", "extender", "--simulation-only", "--config=-",
-        "--simulation-bind-address=127.0.0.1:0", f"--simulation-cert-file={files.certificate}",
+        "--simulation-address=127.0.0.1:0", f"--simulation-cert-file={files.certificate}",
         f"--simulation-key-file={files.key}",
         f"--simulation-client-ca-file={files.client_authorities}", f"--simulation-identity={CLIENT}",
     ]  # fmt: skip

@@ -45,7 +45,7 @@ def compare(tmp_path, capsys):
             path = source
         else:
             path.write_text(json.dumps(source))
-        assert run(["snapshot", str(path), "--anonymize", "-o", str(saved)]) == 0
+        assert run(["snapshot", str(path), "--anonymize", "--output-file", str(saved)]) == 0
         assert not re.search(r"\bacme|111122223333|Madeup2024|password", saved.read_text())
         expected = numbers(path, options)
         assert numbers(saved, options) == expected

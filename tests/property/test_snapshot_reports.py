@@ -28,7 +28,7 @@ def test_a_snapshot_keeps_every_exit_code(folder, tmp_path):
     saved = tmp_path / "saved.json"
 
     for options in ([], ["--anonymize"]):
-        if run(["snapshot", str(folder), *options, "-o", str(saved)]) != 0:
+        if run(["snapshot", str(folder), *options, "--output-file", str(saved)]) != 0:
             assert expected["plan"] != 0
             return
         assert exit_codes(saved) == expected
@@ -38,7 +38,7 @@ def test_a_snapshot_keeps_every_exit_code(folder, tmp_path):
 
 def test_super_pods_are_planned_alike_under_pseudonyms(tmp_path, capsys):
     folder, saved = ROOT / "examples" / "super-pod", tmp_path / "saved.json"
-    run(["snapshot", str(folder), "--anonymize", "-o", str(saved)])
+    run(["snapshot", str(folder), "--anonymize", "--output-file", str(saved)])
 
     assert run(["gang", "plan", str(saved)]) == 1
 

@@ -50,11 +50,11 @@ SHARED = {
 }
 """The options that the index describes for all commands: by topic, a command and its flags."""
 SYNTAX = """\
-- `--name` or `--name=true` turns an option on, and `--name=false` turns it off.
+- `--name` or `--name=true` turns an option on, and `--name=false` turns it off. The `=` is required.
 - Durations are written as `90s`, `1m30s`, `500ms` or `2h`. A bare number is seconds.
 - `-o` always offers `json` and `yaml`.
 - Servers log their decisions at every level of `-v`.
-- Aliases are earlier spellings, and those of Cluster Autoscaler and HAMi. `--help` omits them.
+- Aliases are other spellings, mostly those of Cluster Autoscaler and HAMi. `--help` omits them.
 - A command's `--help` has examples.
 - A command lists its [exit codes](../output.md#exit-codes) only where they have a more specific meaning."""
 COMMON_EXIT_CODE = re.compile(
@@ -108,9 +108,7 @@ def _walk(command, path):
         yield path, command
     context = click.Context(command)
     for name in command.list_commands(context):
-        child = command.get_command(context, name)
-        if not child.hidden:
-            yield from _walk(child, (*path, name))
+        yield from _walk(command.get_command(context, name), (*path, name))
 
 
 def _describe(name, command, topics, described):
@@ -119,8 +117,6 @@ def _describe(name, command, topics, described):
     if any(isinstance(param, click.Argument) for param in command.params):
         yield f"`{' '.join([name, *pieces])}`"
     yield from filter(None, map(_paragraph, inspect.cleandoc(command.help or "").split("\n\n")))
-    if command.aliases:
-        yield f"Alias: {code_list(command.aliases)}."
     rows, links = list(_options(command)), []
     for topic, shared in topics.items():
         target = f"index.md#{anchor(topic)}"
@@ -213,8 +209,6 @@ def _aliases(option):
     """Yield a sentence on each spelling that an option accepts beyond its help."""
     if aliases := getattr(option, "aliases", ()):
         yield f"Alias: {code_list(aliases)}."
-    if option.secondary_opts:
-        yield f"Opposite: {code_list(option.secondary_opts)}."
     for alias, value in getattr(option.type, "aliases", {}).items():
         yield f"`{alias}` means `{value}`."
 

@@ -9,7 +9,6 @@ import click
 
 from springtide.base.quantity import MalformedQuantityError, parse
 from springtide.base.resource_names import CPU, MEMORY
-from springtide.cli.syntax import option
 
 ResultT = TypeVar("ResultT")
 
@@ -83,23 +82,20 @@ def capacity_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     return _CORES(_MEMORY(_DEVICES(with_ranges)))
 
 
-_CORES: Final = option(
+_CORES: Final = click.option(
     "--cores-total",
-    aliases=["--max-cores-total"],
     type=CapacityRangeParam("8:320", CPU),
     default=0,
     help="Limit on the CPU cores of the cluster. MIN applies to scale-down; 0 alone is unlimited.",
 )
-_MEMORY: Final = option(
+_MEMORY: Final = click.option(
     "--memory-total",
-    aliases=["--max-memory-total"],
     type=CapacityRangeParam("32:2048", MEMORY, GIB),
     default=0,
     help="Limit on the memory of the cluster, in GiB.",
 )
-_DEVICES: Final = option(
+_DEVICES: Final = click.option(
     "--gpu-total",
-    aliases=["--max-devices-total"],
     type=CapacityRangeParam("NVIDIA:16"),
     multiple=True,
     help="Limit on the devices of a family (NVIDIA) or type in the cluster. May be repeated.",

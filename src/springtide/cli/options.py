@@ -6,7 +6,6 @@ import math
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
-from copy import copy
 from functools import wraps
 from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
 
@@ -322,16 +321,13 @@ class SuggestingGroup(click.Group, SectionedCommand):
         self._command_sections = command_sections or {}
 
     def add_command(self, cmd: click.Command, name: str | None = None) -> None:
-        """Add a command, also by its aliases, and give it the shared help formatting."""
+        """Add a command, and give it the shared help formatting."""
         cmd.context_class = HelpContext
         super().add_command(cmd, name)
-        for alias in getattr(cmd, "aliases", ()):
-            self.commands[alias] = copy(cmd)
-            self.commands[alias].hidden = True
 
     def sections(self) -> dict[str, list[str]]:
-        """Return the names of the visible commands by heading."""
-        names = [name for name in sorted(self.commands) if not self.commands[name].hidden]
+        """Return the names of the commands by heading."""
+        names = sorted(self.commands)
         sections = {
             heading: [name for name in listed.split() if name in names]
             for heading, listed in self._command_sections.items()

@@ -1,7 +1,7 @@
 """The syntax that all commands share: booleans, and aliases for other spellings.
 
-An alias is an earlier name of an option, value or command, or its name in Cluster Autoscaler or
-HAMi. It is accepted and listed in the reference, but left out of the help and of completion.
+An alias is mostly an option's name in Cluster Autoscaler or HAMi. It is accepted and listed in the
+reference, but left out of the help and of completion.
 """
 
 from __future__ import annotations
@@ -57,7 +57,6 @@ def displayed(param: click.Option) -> click.Option:
     """Return the option as the help shows it: without aliases, and with its default as typed."""
     shown = copy(param)
     shown.opts = [name for name in param.opts if name not in getattr(param, "aliases", ())]
-    shown.secondary_opts = []
     if is_boolean(param):
         shown.is_flag = True
         shown.default = "true"
@@ -68,14 +67,7 @@ def displayed(param: click.Option) -> click.Option:
 
 
 class Command(click.Command):
-    """A command whose booleans are `--name`, `--name=true` or `--name=false`, as in kubectl.
-
-    Its group also accepts it by its `aliases`.
-    """
-
-    def __init__(self, *args: Any, aliases: Sequence[str] = (), **kwargs: Any) -> None:
-        super().__init__(*args, **kwargs)
-        self.aliases = tuple(aliases)
+    """A command whose booleans are `--name`, `--name=true` or `--name=false`, as in kubectl."""
 
     def get_help_option_names(self, ctx: click.Context) -> list[str]:
         """Return the same names in any context, because click caches those of the first."""
@@ -119,9 +111,6 @@ class Command(click.Command):
                 if not ctx.resilient_parsing:
                     BoolParam().convert(value, param, ctx)
                 yield arg
-            elif not param.is_flag and remaining and remaining[-1].lower() in (*TRUE, *FALSE):
-                # The options of type BoolParam were released with `--name false` as well.
-                yield f"{name}={remaining.pop()}"
             else:
                 yield f"{name}=true"
 

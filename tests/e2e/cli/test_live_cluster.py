@@ -96,7 +96,7 @@ def test_plan_from_a_snapshot_matches_the_live_plan(
     target = tmp_path / "cluster.json"
     access = ["--kubeconfig", cluster.kubeconfig("admin")]
 
-    run(["snapshot", *access, *flags, "-o", str(target)])
+    run(["snapshot", *access, *flags, "--output-file", str(target)])
     capsys.readouterr()
     run(["plan", *access, "-o", "json"])
     live = parse_report(capsys.readouterr().out)

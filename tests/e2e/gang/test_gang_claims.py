@@ -58,7 +58,7 @@ def shared_cluster(plane, proxy, tmp_path_factory):
     template = {"metadata": {"name": "channel"}, "spec": {"spec": spec}}
     plane.create(f"{DRA}/namespaces/default/resourceclaimtemplates", template)
     with cluster.kubelets():
-        cluster.start("gang", "run", "--no-leader-elect", kubeconfig=proxy.kubeconfig)
+        cluster.start("gang", "run", "--leader-elect=false", kubeconfig=proxy.kubeconfig)
         wait_for_leader(cluster)
         yield cluster
 

@@ -74,7 +74,7 @@ def shared_cluster(plane, proxy, tmp_path_factory):
     plane.create("/api/v1/namespaces", {"metadata": {"name": "volcano-system"}})
     grant(plane, chart_permissions(tmp_path_factory.mktemp("chart")))
     with GpuCluster(plane).kubelets() as cluster:
-        cluster.start("gang", "run", "--no-leader-elect", kubeconfig=proxy.kubeconfig)
+        cluster.start("gang", "run", "--leader-elect=false", kubeconfig=proxy.kubeconfig)
         yield cluster
 
 

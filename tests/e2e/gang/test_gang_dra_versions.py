@@ -77,7 +77,7 @@ def shared_cluster(plane, tmp_path_factory):
         create(plane, f"{DRA}/deviceclasses", objects.device_class(config=[opaque("class")]))
         create(plane, f"{DRA}/resourceslices", objects.resource_slice("n0"))
     with cluster.kubelets():
-        cluster.start("gang", "run", "--no-leader-elect", kubeconfig=plane.kubeconfig("run"))
+        cluster.start("gang", "run", "--leader-elect=false", kubeconfig=plane.kubeconfig("run"))
         yield cluster
 
 

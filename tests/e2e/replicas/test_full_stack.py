@@ -206,7 +206,7 @@ def test_wrong_victim_freezes_a_deployment_until_an_operator_thaws_it(
     )
     consistently(lambda: town.replicas()[0], lambda desired: desired >= count, for_s=6)
     frozen_count = town.leader()[1]["round"]["expect"]
-    town.command("thaw", "--operator=test")
+    town.command("resume", "--operator=test")
     eventually(
         lambda: town.leader()[1].get("round", {}).get("expect"),
         lambda expected: expected == count - 1,

@@ -143,10 +143,10 @@ def test_status_and_order_commands_control_a_running_member(backends: SharedBack
         other = next(member for member in group.members if member is not leader)
 
         token = f"--token-file={TOKEN_FILE}"
-        denied = run("order", "9", "--force", f"--url={leader.url}")
+        denied = run("override", "9", "--force", f"--url={leader.url}")
         status = run("status", token, f"--url={leader.url}")
-        rejected = run("order", "3", token, f"--url={other.url}")
-        ordered = run("order", "3", "--force", token, f"--url={leader.url}")
+        rejected = run("override", "3", token, f"--url={other.url}")
+        ordered = run("override", "3", "--force", token, f"--url={leader.url}")
         group.wait_for_count(3)
         unreachable = run("status", "--url=http://127.0.0.1:9")
 

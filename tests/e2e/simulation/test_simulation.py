@@ -84,7 +84,7 @@ def simulation(plane: ControlPlane, folder: Path, port: int) -> Iterator[Client]
     pki, simulation_port = SimulationPki(folder), free_port()
     files = pki.files
     options = (
-        f"--simulation-bind-address=127.0.0.1:{simulation_port}",
+        f"--simulation-address=127.0.0.1:{simulation_port}",
         f"--simulation-cert-file={files.certificate}",
         f"--simulation-key-file={files.key}",
         f"--simulation-client-ca-file={files.client_authorities}",

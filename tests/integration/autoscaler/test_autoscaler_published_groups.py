@@ -152,7 +152,7 @@ def test_only_the_named_namespace_is_trusted(command):
 @pytest.mark.parametrize("flags", [[], ["--anonymise"]])
 def test_a_snapshot_gives_the_same_plan_later(command, tmp_path, flags):
     path = tmp_path / "snapshot.json"
-    command(published_cluster(target=1), "snapshot", f"--output={path}", *flags)
+    command(published_cluster(target=1), "snapshot", f"--output-file={path}", *flags)
     plan, _ = command({}, "plan", str(path), "-ojson", now_s=EPOCH_S + 9999)
     assert list(additions(plan).values()) == [1]
     assert {name in path.read_text() for name in ("sigma", "omega")} == {not flags}

@@ -181,7 +181,7 @@ def test_scale_down_keeps_assigned_nodes(assignment, tmp_path, capsys):
     cluster.add_pod("other", 0, spec={"nodeName": "gone"})
     original, saved = tmp_path / "input.json", tmp_path / "saved.json"
     original.write_text(cluster.dump())
-    run(["snapshot", str(original), "--anonymize", "-o", str(saved)])
+    run(["snapshot", str(original), "--anonymize", "--output-file", str(saved)])
 
     assert set(autoscaler_loop(cluster).unneeded) == {"b0"}
     for path in (original, saved):

@@ -533,7 +533,7 @@ def test_an_anonymous_snapshot_keeps_the_constraint(api, size, tmp_path):
     original, saved = tmp_path / "input.json", tmp_path / "saved.json"
     original.write_text(cluster.dump())
 
-    assert run(["snapshot", str(original), "--anonymize", "-o", str(saved)]) == 0
+    assert run(["snapshot", str(original), "--anonymize", "--output-file", str(saved)]) == 0
 
     # A pseudonym is ten random letters and digits, which may spell the name.
     assert "acme" not in re.sub(r"-[a-z2-7]{10}\b", "", saved.read_text())

@@ -384,6 +384,6 @@ def test_anonymized_snapshot_gives_the_same_plan(tmp_path):
     original, saved = tmp_path / "input.json", tmp_path / "saved.json"
     original.write_text(json.dumps(objects))
 
-    assert run(["snapshot", str(original), "--anonymize", "-o", str(saved)]) == 0
+    assert run(["snapshot", str(original), "--anonymize", "--output-file", str(saved)]) == 0
 
     assert plan(objects) == plan(json.loads(saved.read_text())) == (0, 11)

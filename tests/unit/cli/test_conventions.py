@@ -33,7 +33,7 @@ def shown(name: str) -> dict[str, click.Option]:
 
 
 def hidden_spellings(name: str) -> set[str]:
-    names = {flag for option in options(name) for flag in (*option.opts, *option.secondary_opts)}
+    names = {flag for option in options(name) for flag in option.opts}
     return names - {flag for option in shown(name).values() for flag in displayed(option).opts}
 
 
@@ -111,12 +111,12 @@ def test_the_reference_lists_every_spelling_of_every_command() -> None:
             r"^#+ (.*)\n((?:(?!#).*\n?)*)", "\n".join(blocks), re.MULTILINE
         )
     }
-    for name, command in COMMANDS.items():
+    for name in COMMANDS:
         page = f"{name.split()[0]}.md"
         section = sections[f"{page}#{anchor(f'springtide {name}')}"]
         for linked_page, target in re.findall(r"\]\((index\.md)?(#[\w-]+)\)", section):
             section += sections[(linked_page or page) + target]
-        flags = {*shown(name), *hidden_spellings(name), *command.aliases} - {"--simulation-parent"}
+        flags = {*shown(name), *hidden_spellings(name)} - {"--simulation-parent"}
         assert flags - set(re.findall(r"`([\w-]+)", section)) == set(), name
 
 
@@ -141,42 +141,26 @@ def test_documented_commands_use_no_alias() -> None:
 
 @pytest.mark.sampled
 @pytest.mark.parametrize(
-    ("name", "old", "new"),
+    ("name", "one", "other"),
     [
-        ("plan", "--max-cores-total 8", "--cores-total 0:8"),
-        ("plan", "--max-memory-total 0", ""),
-        ("plan", "--max-devices-total 'a:b c:1k'", "--gpu-total 'a:b c:0:1000'"),
-        ("plan", "--balance-similar-groups", "--balance-similar-node-groups=true"),
+        ("plan", "--cores-total 8", "--cores-total 0:8"),
+        ("plan", "--memory-total 0", ""),
+        ("plan", "--gpu-total 'a:b c:1k'", "--gpu-total 'a:b c:0:1000'"),
+        ("plan", "--balance-similar-node-groups", "--balance-similar-node-groups=true"),
         ("plan", "--extender-budget 0.5", "--extender-budget 500ms"),
-        ("autoscaler", "--leader-elect false --dry-run", "--leader-elect=F --dry-run=yes"),
+        ("autoscaler", "--leader-elect=false --dry-run", "--leader-elect=F --dry-run=yes"),
         ("autoscaler", "--max-empty-bulk-delete=1", "--max-scale-down-parallelism=1"),
-        ("autoscaler", "--extender_loop_budget=5s", "--extender-budget=5s"),
+        ("autoscaler", "--scan_interval=5s", "--scan-interval=5s"),
         ("extender", "--http_bind=:1 --kube-timeout=5", "--address=:1 --request-timeout=5s"),
-        ("gang run", "--no-leader-elect", "--leader-elect=false"),
-        ("headroom", "--ask cpu=1 --about ladder", "--requests cpu=1 --shapes standard"),
+        ("gang run", "--preempt", ""),
         ("bench openb", "--policy prod,fgd", "--policy fragmentation,fgd"),
-        ("doctor", "-o text", "-o table"),
-        ("replay", "--trace a", "--nodes a"),
-        ("replicas recovered", "--holds-nothing", "--holds-state=false"),
     ],
 )
-def test_a_released_spelling_means_the_same_as_the_current_one(
-    name: str, old: str, new: str
-) -> None:
+def test_two_spellings_mean_the_same(name: str, one: str, other: str) -> None:
     def strictly(line: str) -> dict[str, object]:
         return COMMANDS[name].make_context(name, shlex.split(line)).params
 
-    assert strictly(old) == strictly(new)
-
-
-@pytest.mark.parametrize(
-    ("old", "new"), [("order", "override"), ("schedule", "postpone"), ("thaw", "resume")]
-)
-def test_a_renamed_command_keeps_its_old_name_outside_the_help(old: str, new: str) -> None:
-    replicas = springtide.commands["replicas"]
-
-    assert replicas.commands[old].callback is replicas.commands[new].callback
-    assert f"\n  {old} " not in replicas.get_help(click.Context(replicas))
+    assert strictly(one) == strictly(other)
 
 
 @pytest.mark.parametrize(
@@ -192,6 +176,30 @@ def test_a_boolean_leaves_other_arguments_alone(
     name: str, line: str, key: str, value: object
 ) -> None:
     assert parse(name, *line.split())[key] == value
+
+
+@pytest.mark.parametrize(
+    ("name", "line", "message"),
+    [
+        ("extender", "--leader-elect false", "unexpected extra argument (false)"),
+        ("gang run", "--preempt false", "unexpected extra argument (false)"),
+        ("replicas recovered", "--holds-state false", "unexpected extra argument (false)"),
+        ("replicas recovered", "", "Missing option '--holds-state'"),
+    ],
+)
+def test_a_boolean_is_never_assumed(name: str, line: str, message: str) -> None:
+    with pytest.raises(click.UsageError) as caught:
+        COMMANDS[name].make_context(name, line.split())
+
+    assert message in caught.value.format_message()
+
+
+def test_the_autoscaler_rejects_a_boolean_value_without_an_equals_sign(monkeypatch) -> None:
+    autoscaler = COMMANDS["autoscaler"]
+    monkeypatch.setattr(autoscaler, "callback", None)
+
+    with pytest.raises(click.UsageError, match="Unknown command 'false'"):
+        autoscaler.main(["--dry-run", "false"], standalone_mode=False)
 
 
 @pytest.mark.parametrize(

@@ -108,7 +108,7 @@ def test_gpus_of_a_stock_plugin_are_extended_resources(cli, case, fitting, scale
     assert (fit_now(plan), added(plan), plan["problems"]) == (fitting, scale_up, [])
     assert why["exit"] == (1 if scale_up else 0)
     assert fitting or why["pods"][0]["verdicts"][0]["reason"] == f"Insufficient {GPU}"
-    assert cli("headroom", case, "--ask", "gpu=1")["asks"][0]["more"] == headroom
+    assert cli("headroom", case, "--requests", "gpu=1")["asks"][0]["more"] == headroom
 
 
 @pytest.mark.parametrize("command", ["plan", "why", "headroom"])
@@ -142,7 +142,7 @@ def test_dcu_annotations_survive_a_snapshot(tmp_path, capsys, flags, annotation,
     source, saved = tmp_path / "cluster.yaml", str(tmp_path / "saved.json")
     source.write_text(text.replace("uid: uid-dcu", f"annotations: {{hygon.com/{annotation}}}"))
     config = CASES.parent / "recorded" / "cluster-dump" / "hami-device-config.yaml"
-    run(["snapshot", str(source), str(config), "-o", saved, *flags])
+    run(["snapshot", str(source), str(config), "--output-file", saved, *flags])
     capsys.readouterr()
 
     run(["plan", saved, "-o", "json"])
@@ -337,14 +337,20 @@ def test_headroom_reports_every_kind_of_gpu_separately(cli):
         f"{GPU} via DRA": 3,
     }
     assert ladder(cli("headroom", [*objects, HAMI_CONFIG, OPTED_OUT])) == ladder(report)
-    explicit = cli("headroom", objects, "--ask=gpu=1", "--ask=gpu=1,type=t4", "--ask=mig-1g.10gb=2")
+    explicit = cli(
+        "headroom",
+        objects,
+        "--requests=gpu=1",
+        "--requests=gpu=1,type=t4",
+        "--requests=mig-1g.10gb=2",
+    )
     assert [entry["more"] for entry in explicit["asks"]] == [22, 3, 2]
 
 
 @pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "limit",
-    ["--max-devices-total=NVIDIA:6", "--max-devices-total=L4:6", f"--max-resource-total={GPU}:24"],
+    ["--gpu-total=NVIDIA:6", "--gpu-total=L4:6", f"--max-resource-total={GPU}:24"],
 )
 def test_device_limits_count_gpus_and_resource_limits_their_replicas(cli, limit):
     node = plain_node("gpu-1", {GPU: 8}, {f"{GPU}.product": "L4-SHARED", f"{GPU}.replicas": "4"})
@@ -461,7 +467,7 @@ def test_plan_and_headroom_stop_at_the_kubelets_count(cli, allocatable: int, mor
     node["status"]["allocatable"][GPU] = str(allocatable)
 
     plan = cli("plan", [node, *replicas(12, {GPU: 1, GPU_MEMORY: 1000})])
-    (entry,) = cli("headroom", [node], "--ask", "gpu=1,gpumem=1000")["asks"]
+    (entry,) = cli("headroom", [node], "--requests", "gpu=1,gpumem=1000")["asks"]
 
     assert (fit_now(plan), entry["more"]) == (more, more)
     assert (f"Insufficient {GPU}" in json.dumps(entry)) == (allocatable < 10)

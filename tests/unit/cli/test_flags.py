@@ -42,6 +42,6 @@ def test_gang_servers_receive_their_flags(
     received: list[serve.ServerFlags] = []
     monkeypatch.setattr(serve, function, received.append)
 
-    assert run(["gang", command, "-n", "batch", "--no-persist-cache"]) == 0
+    assert run(["gang", command, "-n", "batch", "--persist-cache=false"]) == 0
 
     assert [(flags.namespace, flags.persist_cache) for flags in received] == [("batch", False)]

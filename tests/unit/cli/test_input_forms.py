@@ -53,7 +53,7 @@ def folder(tmp_path):
 )
 def test_saved_output_is_planned_and_snapshotted(case, tmp_path, capsys):
     assert_train_fits(CASES / case, capsys)
-    assert run(["snapshot", str(CASES / case), "-o", str(tmp_path / "saved.json")]) == 0
+    assert run(["snapshot", str(CASES / case), "--output-file", str(tmp_path / "saved.json")]) == 0
     assert_train_fits(tmp_path / "saved.json", capsys)
 
 
@@ -227,7 +227,7 @@ def test_plan_works_under_a_memory_limit(case, code, text):
 def test_a_trace_with_semicolons_is_replayed(monkeypatch, capsys):
     monkeypatch.chdir(CASES / "trace-semicolons")
 
-    assert run(["replay", "--trace", "nodes.csv", "--pods", "pods.csv", "-o", "json"]) == 0
+    assert run(["replay", "--nodes", "nodes.csv", "--pods", "pods.csv", "-o", "json"]) == 0
     assert {entry["placed"] for entry in json.loads(capsys.readouterr().out)["runs"]} == {1}
 
 

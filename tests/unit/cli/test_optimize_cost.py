@@ -39,7 +39,7 @@ def test_the_table_compares_with_the_greedy_plan_and_the_bound():
         ({"big": {"minSize": 2}}, [], [0, 5]),
         ({"big": {"minSize": 2}}, ["--enforce-node-group-min-size"], [2, 0]),
         ({"small": {"zeroOrMax": True, "maxSize": 2}}, [], [1, 2]),
-        ({"big": {"price": 5}}, ["--max-cores-total=64", "--expander=least-nodes"], [1, 1]),
+        ({"big": {"price": 5}}, ["--cores-total=64", "--expander=least-nodes"], [1, 1]),
         ({"small": {"price": 0, "maxSize": 1}}, [], [1, 1]),
         ({"small": {"priority": 9}}, ["--expander=priority"], [0, 5]),
     ],
@@ -207,7 +207,7 @@ def test_a_group_without_a_price_is_named(command):
     [
         (["--optimize-timeout=1s"], "requires --optimize cost"),
         (["--optimize=cost", "--optimize-timeout=0"], "must be positive"),
-        (["--optimize=cost", "--balance-similar-groups"], "mutually exclusive"),
+        (["--optimize=cost", "--balance-similar-node-groups"], "mutually exclusive"),
     ],
 )
 def test_contradictory_flags_are_rejected(flags, message):

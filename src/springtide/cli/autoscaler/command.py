@@ -45,8 +45,8 @@ def _option(name: str, default: object, text: str, kind: Any = str, **kwargs: An
     return option(name, type=kind, default=default, show_default=default != "", help=text, **kwargs)
 
 
-def _duration(name: str, default: str, text: str, **kwargs: Any) -> _Decorator:
-    return _option(name, default, text, DurationParam(), **kwargs)
+def _duration(name: str, default: str, text: str) -> _Decorator:
+    return _option(name, default, text, DurationParam())
 
 
 def _count(name: str, default: int, text: str, minimum: int = 0, **kwargs: Any) -> _Decorator:
@@ -301,18 +301,8 @@ class _AutoscalerGroup(SuggestingGroup):
 @_duration(
     "--node-deletion-delay-timeout", "2m", "How long delay-deletion annotations keep a node."
 )
-@_duration(
-    "--extender-budget",
-    "20s",
-    "Time for extender calls per loop; 0 is unlimited.",
-    aliases=["--extender-loop-budget"],
-)
-@_count(
-    "--extender-max-calls",
-    5000,
-    "Extender calls per loop; 0 is unlimited.",
-    aliases=["--extender-max-calls-per-loop"],
-)
+@_duration("--extender-budget", "20s", "Time for extender calls per loop; 0 is unlimited.")
+@_count("--extender-max-calls", 5000, "Extender calls per loop; 0 is unlimited.")
 @_boolean("--extender-strict-tls", "false", "Reject extenders that have enableHTTPS but no CA.")
 @policy_options
 @click.pass_context

@@ -9,9 +9,9 @@ from springtide.cli.completion_hooks import complete_namespace
 from springtide.cli.exit_codes import INCOMPLETE
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
-    SuggestingChoice,
     connection_options,
     impersonation_options,
+    output_option,
     request_timeout_option,
 )
 
@@ -29,14 +29,7 @@ from springtide.cli.options import (
     help="Namespace of the dry-run pod that tests the webhook.",
 )
 @request_timeout_option
-@click.option(
-    "-o",
-    "--output",
-    type=SuggestingChoice(("table", "json", "yaml"), aliases={"text": "table"}),
-    default="text",
-    show_default=True,
-    help="Output format.",
-)
+@output_option
 @click.pass_context
 def doctor(ctx: click.Context, /, **options: Any) -> None:
     """Check a cluster before or after installation, and print a remedy for each finding.

@@ -90,7 +90,6 @@ SIMULATION_OPTIONS: Final = (
         "--simulation-address",
         "Listen address of the simulation service. Default: 0.0.0.0:9444.",
         metavar="ADDRESS",
-        alias="--simulation-bind-address",
     ),
     _text(
         "--simulation-cert-file",

@@ -48,7 +48,8 @@ _config: Final = click.option(
     "--config", metavar="FILE", help="A volcano-scheduler.conf; only its init-params are read."
 )
 _persist_cache: Final = click.option(
-    "--persist-cache/--no-persist-cache",
+    "--persist-cache",
+    is_flag=True,
     default=True,
     help="Keep previous nodes in a ConfigMap across restarts.",
 )
@@ -69,10 +70,13 @@ pre_pull_option: Final = click.option(
 @_persist_cache
 @pre_pull_option
 @click.option(
-    "--preempt/--no-preempt", default=True, help="Evict jobs of lower priority in the same queue."
+    "--preempt",
+    is_flag=True,
+    default=True,
+    help="Evict jobs of lower priority in the same queue.",
 )
 @click.option(
-    "--reclaim/--no-reclaim", default=True, help="Evict jobs of queues above their fair share."
+    "--reclaim", is_flag=True, default=True, help="Evict jobs of queues above their fair share."
 )
 @click.option(
     "--enqueue",
@@ -80,7 +84,7 @@ pre_pull_option: Final = click.option(
     help="Admit this scheduler's Volcano PodGroups and create the default Queue. Volcano Jobs need this if Volcano's scheduler is not running.",
 )
 @click.option(
-    "--leader-elect/--no-leader-elect", default=True, help="Schedule only while holding a Lease."
+    "--leader-elect", is_flag=True, default=True, help="Schedule only while holding a Lease."
 )
 @click.option("--address", default=":8086", help="Address of /metrics, /healthz and /readyz.")
 def run(**options: Any) -> None:

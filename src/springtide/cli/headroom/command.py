@@ -18,10 +18,9 @@ from springtide.cli.options import (
     whole_cluster_options,
 )
 from springtide.cli.output.verbosity import verbose_option
-from springtide.cli.syntax import option
 
 FORMATS: Final = ("table", "wide", "json", "yaml", "csv", "name")
-ABOUT: Final = ("given", "pods", "standard")
+SHAPES: Final = ("given", "pods", "standard")
 TABLE_FORMATS: Final = ("table", "wide")
 
 HELP: Final = """Show how many more pods of each shape fit now, where, and what limits them.
@@ -56,9 +55,8 @@ Exit codes: 0 success, 1 incomplete result, 2 invalid usage or input, 3 cluster 
     type=click.Path(),
     help="NodeGroups file by whose groups the nodes are listed. May be repeated.",
 )
-@option(
+@click.option(
     "--requests",
-    aliases=["--ask"],
     multiple=True,
     metavar="NAME=AMOUNT,...",
     help="Evaluate a pod with these resource requests. Names may omit their domain, and type=WORD "
@@ -72,16 +70,14 @@ Exit codes: 0 success, 1 incomplete result, 2 invalid usage or input, 3 cluster 
     help="Evaluate the pods or workloads in this file without counting them as usage. May be "
     "repeated.",
 )
-@option(
+@click.option(
     "--shapes",
-    aliases=["--about"],
-    type=ChoiceListParam(ABOUT, aliases={"ladder": "standard"}),
+    type=ChoiceListParam(SHAPES),
     show_default="given with --requests or --manifest, else pods,standard",
-    help=f"Sources of the pod shapes to evaluate: {', '.join(ABOUT)}.",
+    help=f"Sources of the pod shapes to evaluate: {', '.join(SHAPES)}.",
 )
-@option(
+@click.option(
     "--max-shapes",
-    aliases=["--max-asks"],
     type=click.IntRange(min=0),
     default=10,
     show_default=True,

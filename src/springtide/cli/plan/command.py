@@ -24,7 +24,6 @@ from springtide.cli.options import (
     price_options,
 )
 from springtide.cli.output.verbosity import verbose_option
-from springtide.cli.syntax import option
 
 FORMATS: Final = ("table", "wide", "json", "yaml", "name")
 EXPANDERS: Final = ("least-waste", "price", "priority", "most-pods", "least-nodes", "random")
@@ -107,9 +106,8 @@ pods denied.
     is_flag=True,
     help="Scale groups up to their minimum size.",
 )
-@option(
+@click.option(
     "--balance-similar-node-groups",
-    aliases=["--balance-similar-groups"],
     is_flag=True,
     help="Spread new nodes over similar groups.",
 )

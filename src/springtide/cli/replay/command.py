@@ -18,7 +18,6 @@ from springtide.cli.options import (
     whole_cluster_options,
 )
 from springtide.cli.output.verbosity import verbose_option
-from springtide.cli.syntax import option
 
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
@@ -91,10 +90,9 @@ class PolicyPairParam(click.ParamType[str]):
 )
 @paths_argument
 @filename_option
-@option(
+@click.option(
     "--nodes",
     "trace",
-    aliases=["--trace"],
     type=click.Path(dir_okay=False),
     help="CSV node list of a trace. Requires --pods.",
 )

@@ -71,12 +71,12 @@ def _print_body(body: bytes, output: str) -> None:
     _print([format_json(body) if is_json else as_documents([msgspec.json.decode(body)], "yaml")])
 
 
-def order(connection: MemberConnection, replicas: int | None, *, is_forced: bool) -> None:
+def override(connection: MemberConnection, replicas: int | None, *, is_forced: bool) -> None:
     """Set a replica override, or clear it with None."""
     _post(connection, "/v1/replicas", OrderAsked(replicas=replicas, force=is_forced))
 
 
-def schedule(
+def postpone(
     connection: MemberConnection, *, start_s: float, end_s: float, scaling_s: float
 ) -> None:
     """Postpone the current round."""
@@ -94,7 +94,7 @@ def release(connection: MemberConnection, index: int, *, operator: str) -> None:
     _post(connection, "/v1/release-protection", ReleaseAsked(index=index, operator=name))
 
 
-def thaw(connection: MemberConnection, *, operator: str) -> None:
+def resume(connection: MemberConnection, *, operator: str) -> None:
     """Resume scale-down after a serving pod was deleted."""
     _post(connection, "/v1/thaw", ThawAsked(operator=operator or getpass.getuser()))
 

@@ -46,7 +46,7 @@ Exit codes: 0 success, 2 invalid usage, 3 member unreachable, 4 missing or inval
 """
 MEMBERS_HELP: Final = "List all members, or only the Ready or Target ones."
 CONFIGURATION_HELP: Final = "Show a member's active configuration."
-ORDER_HELP: Final = """Override the desired replica count, or clear the override with "none".
+OVERRIDE_HELP: Final = """Override the desired replica count, or clear the override with "none".
 
 Only the leader accepts overrides; a follower names it. Replica bounds always apply.
 
@@ -58,7 +58,7 @@ Only the leader accepts overrides; a follower names it. Replica bounds always ap
 Exit codes: 0 success, 1 not the leader, 2 invalid usage, 3 member unreachable, 4 missing or
 invalid token.
 """
-SCHEDULE_HELP: Final = "Postpone the current round. Its times never move earlier."
+POSTPONE_HELP: Final = "Postpone the current round. Its times never move earlier."
 SHUTDOWN_HELP: Final = "Drain a member as in a scale-down."
 RELEASE_HELP: Final = """Remove scale-down protection from a member index.
 
@@ -66,7 +66,7 @@ Use this when the index's state is lost or has moved. The floor can then drop an
 deleted. The operator's name is logged.
 """
 RECOVERED_HELP: Final = "Declare whether a restarted member recovered its previous state."
-THAW_HELP: Final = "Resume scale-down of a Deployment after a serving pod was deleted."
+RESUME_HELP: Final = "Resume scale-down of a Deployment after a serving pod was deleted."
 PRESTOP_HELP: Final = """Drain a member and wait for completion. Intended for preStop hooks.
 
 Exit codes: 0 drained, 1 timed out, 2 invalid usage, 3 member unreachable, 4 missing or invalid
@@ -250,8 +250,7 @@ def configuration(*, url: str, token_file: str, request_timeout: float, output: 
 @click.command(
     "override",
     cls=SectionedCommand,
-    aliases=["order"],
-    help=ORDER_HELP,
+    help=OVERRIDE_HELP,
     short_help="Override the replica count.",
 )
 @click.argument("number", metavar="N|none")
@@ -261,13 +260,15 @@ def configuration(*, url: str, token_file: str, request_timeout: float, output: 
     is_flag=True,
     help="Skip stabilization windows and the rules that delay a scale-down.",
 )
-def order(*, number: str, url: str, token_file: str, request_timeout: float, force: bool) -> None:
+def override(
+    *, number: str, url: str, token_file: str, request_timeout: float, force: bool
+) -> None:
     if number != "none" and not number.isdecimal():
         raise click.UsageError(f'Invalid replica count "{number}"; pass a number or none.')
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
     replicas = None if number == "none" else int(number)
-    member_client.order(
+    member_client.override(
         MemberConnection(url, token_file, request_timeout), replicas, is_forced=force
     )
 
@@ -275,8 +276,7 @@ def order(*, number: str, url: str, token_file: str, request_timeout: float, for
 @click.command(
     "postpone",
     cls=SectionedCommand,
-    aliases=["schedule"],
-    help=SCHEDULE_HELP,
+    help=POSTPONE_HELP,
     short_help="Postpone the current round.",
 )
 @member_options
@@ -298,7 +298,7 @@ def order(*, number: str, url: str, token_file: str, request_timeout: float, for
     type=DurationParam(),
     help="Minimum delay from the round's end to scaling.",
 )
-def schedule(
+def postpone(
     *,
     url: str,
     token_file: str,
@@ -310,7 +310,7 @@ def schedule(
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
     connection = MemberConnection(url, token_file, request_timeout)
-    member_client.schedule(connection, start_s=start, end_s=end, scaling_s=scaling)
+    member_client.postpone(connection, start_s=start, end_s=end, scaling_s=scaling)
 
 
 @click.command("shutdown", cls=SectionedCommand, help=SHUTDOWN_HELP, short_help="Drain a member.")
@@ -352,18 +352,17 @@ def release_protection(
 @click.command(
     "resume",
     cls=SectionedCommand,
-    aliases=["thaw"],
-    help=THAW_HELP,
+    help=RESUME_HELP,
     short_help="Resume scale-down.",
 )
 @member_options
 @click.option(
     "--operator", default="", help="Name for the audit log. Defaults to the current user."
 )
-def thaw(*, url: str, token_file: str, request_timeout: float, operator: str) -> None:
+def resume(*, url: str, token_file: str, request_timeout: float, operator: str) -> None:
     from springtide.cli.replicas import member_client  # noqa: PLC0415
 
-    member_client.thaw(MemberConnection(url, token_file, request_timeout), operator=operator)
+    member_client.resume(MemberConnection(url, token_file, request_timeout), operator=operator)
 
 
 @click.command(
@@ -374,9 +373,9 @@ def thaw(*, url: str, token_file: str, request_timeout: float, operator: str) ->
 )
 @member_options
 @click.option(
-    "--holds-state/--holds-nothing",
+    "--holds-state",
+    is_flag=True,
     required=True,
-    default=None,
     help="Whether the member recovered any state: pass --holds-state or --holds-state=false.",
 )
 def recovered(*, url: str, token_file: str, request_timeout: float, holds_state: bool) -> None:
@@ -409,11 +408,11 @@ MEMBER_COMMANDS: Final = (
     status,
     members,
     configuration,
-    order,
-    schedule,
+    override,
+    postpone,
     shutdown,
     release_protection,
-    thaw,
+    resume,
     recovered,
     prestop,
 )

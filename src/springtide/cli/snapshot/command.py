@@ -7,8 +7,8 @@ import click
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import (
     STDIN,
-    SuggestingChoice,
     filename_option,
+    format_option,
     paths_argument,
     whole_cluster_options,
 )
@@ -29,17 +29,6 @@ Exit codes: 0 success, 2 invalid usage or input, 3 cluster unreachable, 4 access
 """
 
 FORMATS: Final = ("json", "yaml")
-_REPORT_FORMATS: Final = ("table", "wide", "text", "csv", "name")
-
-
-class FormatOrFileParam(SuggestingChoice):
-    """A format. Any word that is no command's format is a file, as `-o FILE` was released."""
-
-    def convert(
-        self, value: object, param: click.Parameter | None, ctx: click.Context | None
-    ) -> str:
-        is_format = value in (*self.choices, *_REPORT_FORMATS)
-        return super().convert(value, param, ctx) if is_format else str(value)
 
 
 @click.command(
@@ -51,14 +40,7 @@ class FormatOrFileParam(SuggestingChoice):
 )
 @paths_argument
 @filename_option
-@click.option(
-    "-o",
-    "--output",
-    type=FormatOrFileParam(FORMATS, aliases={STDIN: "json"}),
-    default=STDIN,
-    show_default=True,
-    help="Output format. Any other value is taken as --output-file.",
-)
+@format_option(FORMATS)
 @click.option(
     "--output-file",
     type=click.Path(allow_dash=True),
@@ -83,10 +65,6 @@ class FormatOrFileParam(SuggestingChoice):
 def snapshot(ctx: click.Context, /, **options: Any) -> None:
     from springtide.cli.snapshot import run  # noqa: PLC0415 - keeps --help fast
 
-    if options["output"] not in FORMATS:
-        if options["output_file"] != STDIN:
-            ctx.fail("With --output-file, -o must be json or yaml.")
-        options.update(output="json", output_file=options["output"])
     flags = run.SnapshotFlags.from_options(options)
     if flags.anonymise and flags.keep_arguments:
         ctx.fail("--anonymise and --keep-arguments are mutually exclusive.")

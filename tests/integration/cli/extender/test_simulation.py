@@ -96,7 +96,7 @@ def options(pki: SimulationPki) -> list[str]:
     """Return the options of a server with these certificates."""
     files = pki.files
     return [
-        "--simulation-bind-address=127.0.0.1:0",
+        "--simulation-address=127.0.0.1:0",
         f"--simulation-cert-file={files.certificate}",
         f"--simulation-key-file={files.key}",
         f"--simulation-client-ca-file={files.client_authorities}",

@@ -40,7 +40,7 @@ def test_snapshot_gives_the_same_plan_as_the_live_cluster(tmp_path: Path, capsys
 
     with api_server(OBJECTS) as server:
         path = kubeconfig(tmp_path / "config", server.url)
-        code = run(["snapshot", "--kubeconfig", path, "-o", str(target)])
+        code = run(["snapshot", "--kubeconfig", path, "--output-file", str(target)])
         stderr = capsys.readouterr().err
         live = run(["plan", "--kubeconfig", path, "-o", "json"]), capsys.readouterr().out
     again = run(["plan", str(target), "-o", "json"]), capsys.readouterr().out
@@ -55,7 +55,9 @@ def test_snapshot_gives_the_same_plan_as_the_live_cluster(tmp_path: Path, capsys
 def test_gz_output_is_compressed_and_reproducible(tmp_path: Path) -> None:
     first, second = tmp_path / "a.json.gz", tmp_path / "b.json.gz"
 
-    codes = [run(["snapshot", str(EXAMPLE), "-o", str(path)]) for path in (first, second)]
+    codes = [
+        run(["snapshot", str(EXAMPLE), "--output-file", str(path)]) for path in (first, second)
+    ]
 
     assert codes == [0, 0]
     assert first.read_bytes() == second.read_bytes()
@@ -81,15 +83,16 @@ def test_output_selects_a_format_that_gives_the_same_plan(
     assert plans[0] == plans[1]
 
 
-@pytest.mark.parametrize(
-    ("flags", "message"),
-    [("-o wide", "'wide' is not one of json, yaml"), ("-o a --output-file b", "-o must be json")],
-)
-def test_output_that_is_neither_a_format_nor_the_only_file_is_rejected(
-    flags: str, message: str, capsys: Captured
+@pytest.mark.parametrize("output", ["wide", "saved.json", "-"])
+def test_output_that_is_no_format_is_rejected_and_writes_nothing(
+    output: str, tmp_path: Path, capsys: Captured, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    assert run(["snapshot", str(EXAMPLE), *flags.split()]) == 2
-    assert message in capsys.readouterr().err
+    monkeypatch.chdir(tmp_path)
+
+    assert run(["snapshot", str(EXAMPLE), "-o", output]) == 2
+    printed = capsys.readouterr()
+    assert f"{output!r} is not one of json, yaml" in printed.err
+    assert (printed.out, list(tmp_path.iterdir())) == ("", [])
 
 
 @pytest.mark.exhaustive
@@ -142,7 +145,7 @@ def test_forbidden_optional_kind_warns_and_forbidden_nodes_fail(
     with api_server(OBJECTS) as server:
         path = kubeconfig(tmp_path / "config", server.url)
         server.scripted[PATHS["StorageClass"]] = [status(403)]
-        code = run(["snapshot", "--kubeconfig", path, "-o", str(target)])
+        code = run(["snapshot", "--kubeconfig", path, "--output-file", str(target)])
         stderr = capsys.readouterr().err
         server.scripted[PATHS["Node"]] = [status(403)]
         denied = run(["snapshot", "--kubeconfig", path])
@@ -155,7 +158,10 @@ def test_forbidden_optional_kind_warns_and_forbidden_nodes_fail(
     ("arguments", "message"),
     [
         (["--anonymise", "--keep-arguments", "x"], "are mutually exclusive"),
-        ([str(EXAMPLE), "-o", "nowhere/at/all.json"], "nowhere/at/all.json: cannot be written"),
+        (
+            [str(EXAMPLE), "--output-file", "nowhere/at/all.json"],
+            "nowhere/at/all.json: cannot be written",
+        ),
         (["nowhere.json"], "no such file or directory"),
         (["-n", "t"], "No such option"),
     ],

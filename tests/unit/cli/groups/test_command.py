@@ -362,7 +362,7 @@ LIMITED = [
 @pytest.mark.parametrize("flags", [[], ["--anonymise"]])
 def test_snapshot_keeps_the_groups_and_their_limits(cli, report, tmp_path, flags):
     path = tmp_path / "snapshot.json"
-    cli("snapshot", LIMITED, "-o", str(path), *flags)
+    cli("snapshot", LIMITED, "--output-file", str(path), *flags)
     assert sorted(added(report("plan", path)).values()) == [1, 2, 3]
     assert ("acme" in path.read_text()) == (not flags)
 

@@ -282,7 +282,7 @@ def test_svg_flag_writes_the_chart_to_a_file(capsys: Captured, tmp_path: Path) -
         (["--chart", "-o", "json"], "cannot be combined with -o json"),
         (["-o", "tabel"], "Did you mean table?"),
         (["--shapes", "standart"], "Did you mean standard?"),
-        (["--max-asks", "-1"], "-1"),
+        (["--max-shapes", "-1"], "-1"),
         (["--svg", "no/such/folder/chart.svg"], "cannot be written"),
     ],
 )

@@ -248,7 +248,7 @@ def test_a_degraded_profile_stays_so_in_an_anonymised_snapshot(
     profile["status"] = {"conditions": [{**condition, **details}], "mismatches": [mismatch]}
     saved = str(tmp_path / "snapshot.json")
 
-    run(["snapshot", write_objects(tmp_path, profile), "--anonymise", "-o", saved])
+    run(["snapshot", write_objects(tmp_path, profile), "--anonymise", "--output-file", saved])
     code = run(["profile", "list", saved])
 
     assert code == 0

@@ -63,7 +63,7 @@ def test_the_disruption_mode_decides_on_surplus_pods_also_in_a_snapshot(
     original, saved = tmp_path / "input.json", tmp_path / "saved.json"
     original.write_text(native_group(version, mode))
 
-    assert run(["snapshot", str(original), "--anonymize", "-o", str(saved)]) == 0
+    assert run(["snapshot", str(original), "--anonymize", "--output-file", str(saved)]) == 0
 
     assert len(plan(original.read_text()).evictions) == evicted
     assert len(plan(saved.read_text()).evictions) == evicted

@@ -258,7 +258,7 @@ def test_flavor_decides_which_group_grows_also_in_a_snapshot(tmp_path, capsys, i
     path.write_text(json.dumps(objects))
     if is_anonymized:
         source, path = path, tmp_path / "saved.json"
-        assert run(["snapshot", str(source), "--anonymize", "-o", str(path)]) == 0
+        assert run(["snapshot", str(source), "--anonymize", "--output-file", str(path)]) == 0
         assert "acme" not in path.read_text()
 
     code = run(["plan", "-f", str(path), "-o", "json"])

@@ -123,7 +123,7 @@ def test_the_result_and_its_cause_survive(case, tmp_path, capsys):
     command, objects, code, cause = CASES[case]
     original, saved = tmp_path / "input.json", tmp_path / "saved.json"
     original.write_text(json.dumps([node("acme-1"), *objects]))
-    assert run(["snapshot", str(original), "--anonymize", "-o", str(saved)]) == 0
+    assert run(["snapshot", str(original), "--anonymize", "--output-file", str(saved)]) == 0
     items = json.loads(saved.read_text())["items"]
     pod_name = next((obj["metadata"]["name"] for obj in items if obj["kind"] == "Pod"), "")
 
