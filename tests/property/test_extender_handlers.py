@@ -14,7 +14,7 @@ from springtide.apps.extender import (
     ExtenderSettings,
 )
 from springtide.edge.machine import MachineClock, MachineWallClock
-from springtide.edge.serving import BodyBudget, HttpApplication, RouteTable
+from springtide.edge.serving import BodyBudget, HttpApplication
 from springtide.wire.k8s import DecodeCache, decode_node
 from tests.support.builders.records import card
 from tests.support.fakes.memory_cluster import MemoryCluster
@@ -111,9 +111,9 @@ def test_arbitrary_bodies_get_200_and_do_not_affect_later_requests(
         node = msgspec.json.encode(node_object("a", [card()]))
         driver.scheduler.update_node(decode_node(node, DecodeCache()), now_s=0.0)
         application = HttpApplication(
-            RouteTable(process.handlers.routes()),
+            process.handlers.routes(),
             budget=BodyBudget(1 << 20),
-            tell_bug=lambda path, bug: log("bug", where=path, message=repr(bug)),
+            log_exception=lambda path, bug: log("bug", where=path, message=repr(bug)),
         )
         async with process.writer:
             for path, body in calls:

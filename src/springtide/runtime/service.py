@@ -27,7 +27,6 @@ from springtide.edge.serving import (
     Listener,
     RequestGuard,
     Route,
-    RouteTable,
     ServerCertificates,
     allow_all,
     open_listener,
@@ -140,7 +139,7 @@ async def serve_http(
     application = partial(
         HttpApplication,
         budget=BodyBudget(service.bodies_bytes_max),
-        tell_bug=partial(log_exception, log),
+        log_exception=partial(log_exception, log),
     )
     tls = None if listeners.certificates is None else listeners.certificates.context
     routes = {listeners.calls.socket: [*service.routes]}
@@ -149,10 +148,10 @@ async def serve_http(
     )
     servers = {}
     for socket, served in routes.items():
-        api = application(RouteTable(served), guard=service.guard, refuse=service.error_response)
+        api = application(served, guard=service.guard, error_response=service.error_response)
         servers[socket] = server_for(api, tls=tls, drain_s=service.drain_s)
     if listeners.pages is not None:
-        metrics = application(RouteTable(service.metrics_routes))
+        metrics = application(service.metrics_routes)
         servers[listeners.pages.socket] = server_for(metrics, drain_s=DRAIN_S)
     async with asyncio.TaskGroup() as group:
         for socket, server in servers.items():

@@ -1,6 +1,6 @@
 """An HTTP server with TLS reload and limits on connections, headers and bodies.
 
-`server` runs an `application` over a table of `routes`. Importing this package loads uvicorn, so
+`server` runs an `application` over a list of `routes`. Importing this package loads uvicorn, so
 only servers do.
 """
 
@@ -30,7 +30,7 @@ from springtide.edge.serving.certificates import (
 )
 from springtide.edge.serving.probes import HealthCheck, probe_response
 from springtide.edge.serving.responses import HttpResponse, send_response, text_response
-from springtide.edge.serving.routes import HttpRequest, Route, RouteTable
+from springtide.edge.serving.routes import HttpRequest, Route
 from springtide.edge.serving.server import (
     Listener,
     ListenError,
@@ -59,7 +59,6 @@ __all__ = [
     "Listener",
     "RequestGuard",
     "Route",
-    "RouteTable",
     "ServerCertificates",
     "allow_all",
     "open_listener",

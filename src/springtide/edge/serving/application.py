@@ -3,13 +3,14 @@
 An unexpected exception in a handler is logged and becomes an error response.
 """
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from contextlib import suppress
-from typing import Final
+from typing import Any, Final
 from urllib.parse import parse_qs
 
 from msgspec.structs import replace
-from uvicorn._types import ASGIReceiveCallable, ASGISendCallable, HTTPScope, Scope
+from starlette import convertors, routing
+from uvicorn._types import ASGIReceiveCallable, ASGISendCallable, HTTPScope
 
 from springtide.edge.serving.bodies import (
     BodyBudget,
@@ -26,8 +27,6 @@ from springtide.edge.serving.routes import (
     ErrorResponder,
     HttpRequest,
     Route,
-    RouteMatch,
-    RouteTable,
 )
 from springtide.wire.openapi import TEXT, Content
 
@@ -59,44 +58,77 @@ async def require_client_cert(route: Route, asked: HttpRequest) -> str | HttpRes
     return text_response("A client certificate is required.", 403)
 
 
+class _NameConvertor(convertors.StringConvertor):
+    """A path parameter. It ends at a colon, which begins a verb, as in `/sessions/{id}:fork`."""
+
+    regex = "[^/:]+"
+
+
+convertors.register_url_convertor("name", _NameConvertor())
+
+
+class _PathApplication:
+    """The ASGI application of one path. Starlette would pass its own requests to a function."""
+
+    def __init__(self, serve: Callable[..., Awaitable[None]], methods: Mapping[str, Route]) -> None:
+        self._serve = serve
+        self._methods = methods
+
+    async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        await self._serve(self._methods, scope, receive, send)
+
+
 class HttpApplication:
-    """Dispatches requests. `refuse` formats 404 and 405 responses.
+    """Dispatches requests to the first path that matches. `error_response` formats 404 and 405.
 
     A request body counts against the budget until its response has been sent.
     """
 
     def __init__(
         self,
-        routes: RouteTable,
+        routes: Iterable[Route],
         *,
         budget: BodyBudget,
-        tell_bug: ExceptionLogger,
+        log_exception: ExceptionLogger,
         guard: RequestGuard = allow_all,
-        refuse: ErrorResponder = text_response,
+        error_response: ErrorResponder = text_response,
     ) -> None:
-        self._routes = routes
         self._budget = budget
         self._guard = guard
-        self._log_exception = tell_bug
-        self._error_response = refuse
+        self._log_exception = log_exception
+        self._error_response = error_response
+        paths = [
+            routing.Route(path.replace("}", ":name}"), _PathApplication(self._serve, methods))
+            for path, methods in _by_path(routes).items()
+        ]
+        not_found = _PathApplication(self._serve, {})
+        self._router = routing.Router(paths, redirect_slashes=False, default=not_found)
 
-    async def __call__(
-        self, scope: Scope, receive: ASGIReceiveCallable, send: ASGISendCallable
+    async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
+        await self._router(scope, receive, send)
+
+    async def _serve(
+        self,
+        methods: Mapping[str, Route],
+        scope: HTTPScope,
+        receive: ASGIReceiveCallable,
+        send: ASGISendCallable,
     ) -> None:
-        assert scope["type"] == "http"
         with suppress(ClientDisconnectedError), self._budget.reservation() as reservation:
-            await send_response(
-                send, await self._dispatch(scope, receive, reservation), receive=receive
-            )
+            response = await self._dispatch(methods, scope, receive, reservation)
+            await send_response(send, response, receive=receive)
 
     async def _dispatch(
-        self, scope: HTTPScope, receive: ASGIReceiveCallable, reservation: BodyReservation
+        self,
+        methods: Mapping[str, Route],
+        scope: HTTPScope,
+        receive: ASGIReceiveCallable,
+        reservation: BodyReservation,
     ) -> HttpResponse:
-        match = self._routes.find(scope["path"])
-        route = None if match is None else match.methods.get(scope["method"])
-        if match is None or route is None:
-            return _close_if_unread(scope, self._no_route(match))
-        request = _build_request(scope, match)
+        route = methods.get(scope["method"])
+        if route is None:
+            return _close_if_unread(scope, self._no_route(methods))
+        request = _build_request(scope)
         client = await self._authorize(route, request)
         if isinstance(client, HttpResponse):
             return _close_if_unread(scope, client)
@@ -109,13 +141,12 @@ class HttpApplication:
             route, request, read(scope, receive, route.limits, share=reservation)
         )
 
-    def _no_route(self, match: RouteMatch | None) -> HttpResponse:
-        if match is None:
+    def _no_route(self, methods: Mapping[str, Route]) -> HttpResponse:
+        if not methods:
             return self._error_response("Path not found.", 404)
-        text = f"Method not allowed; use {match.allowed}."
-        return replace(
-            self._error_response(text, 405), headers=((b"allow", match.allowed.encode()),)
-        )
+        allowed = ", ".join(sorted(methods))
+        response = self._error_response(f"Method not allowed; use {allowed}.", 405)
+        return replace(response, headers=((b"allow", allowed.encode()),))
 
     async def _read_and_handle(
         self, route: Route, request: HttpRequest, read_body: Awaitable[bytes | bytearray]
@@ -145,12 +176,26 @@ class HttpApplication:
             return route.refuse(INTERNAL_ERROR, 500)
 
 
-def _build_request(scope: HTTPScope, match: RouteMatch) -> HttpRequest:
+def _by_path(routes: Iterable[Route]) -> dict[str, dict[str, Route]]:
+    """Return the routes by path and method."""
+    paths: dict[str, dict[str, Route]] = {}
+    for route in routes:
+        endpoint = route.endpoint
+        methods = paths.setdefault(endpoint.path, {})
+        assert endpoint.method not in methods, f"{endpoint.path} is registered twice"
+        assert (route.limits is None) == (endpoint.body is None), "a route with a body needs limits"
+        methods[endpoint.method] = route
+        if endpoint.method == "GET":
+            methods["HEAD"] = route
+    return paths
+
+
+def _build_request(scope: Any) -> HttpRequest:
     query = scope["query_string"]
     return HttpRequest(
         path=scope["path"],
         headers=scope["headers"],
-        values=match.values,
+        values=scope["path_params"],
         query=parse_qs(query.decode("latin-1"), keep_blank_values=True) if query else {},
         peer=scope["state"].get(PEER),
         address=client[0] if (client := scope.get("client")) else "",

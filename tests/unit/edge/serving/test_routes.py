@@ -14,7 +14,6 @@ from springtide.edge.serving import (
     HttpResponse,
     RequestGuard,
     Route,
-    RouteTable,
     allow_all,
     require_client_cert,
     send_response,
@@ -54,16 +53,14 @@ def route(method: Method, path: str, *, is_public: bool = False, handler: Any = 
     )
 
 
-ROUTES = RouteTable(
-    [
-        route("GET", "/boats", is_public=True),
-        route("POST", "/boats"),
-        route("GET", "/boats/{name}"),
-        route("DELETE", "/boats/{name}"),
-        route("POST", "/boats/{name}:sail"),
-        route("POST", "/broken", handler=broken),
-    ]
-)
+ROUTES = [
+    route("GET", "/boats", is_public=True),
+    route("POST", "/boats"),
+    route("GET", "/boats/{name}"),
+    route("DELETE", "/boats/{name}"),
+    route("POST", "/boats/{name}:sail"),
+    route("POST", "/broken", handler=broken),
+]
 
 
 class Call:
@@ -89,7 +86,7 @@ class Call:
         application = HttpApplication(
             ROUTES,
             budget=BodyBudget(100),
-            tell_bug=lambda path, bug: self.bugs.append((path, bug)),
+            log_exception=lambda path, bug: self.bugs.append((path, bug)),
             guard=guard,
         )
         asyncio.run(application(self.scope, self._receive, self._send))
@@ -115,24 +112,23 @@ class Call:
         ("POST", "/boats/ida:sail", {"name": "ida"}),
     ],
 )
-def test_find_returns_methods_and_path_parameters(
+def test_a_request_reaches_its_route_with_the_path_parameters(
     method: str, path: str, values: dict[str, str]
 ) -> None:
-    match = ROUTES.find(path)
+    call = Call(method, path).run()
 
-    assert match is not None
-    assert method in match.methods
-    assert match.values == values
+    assert call.status == 200
+    assert call.response_body.startswith(f"{path} {values} ".encode())
 
 
 @pytest.mark.parametrize("path", ["/", "/boats/", "/boats/a/b", "/boats/a:row", "/Boats", "boats"])
 def test_unknown_path_is_not_found(path: str) -> None:
-    assert ROUTES.find(path) is None
+    assert Call("GET", path).run().status == 404
 
 
 def test_the_same_endpoint_twice_is_a_bug() -> None:
     with pytest.raises(AssertionError, match="twice"):
-        RouteTable([route("GET", "/boats"), route("GET", "/boats")])
+        HttpApplication([route("GET", "/boats")] * 2, budget=BodyBudget(1), log_exception=print)
 
 
 def test_handler_receives_the_whole_request() -> None:

@@ -17,7 +17,6 @@ from springtide.edge.serving import (
     BodyBudget,
     HttpApplication,
     Listener,
-    RouteTable,
     open_listener,
     server_for,
 )
@@ -136,9 +135,9 @@ async def running(
     listener = open_listener("127.0.0.1:0")
     server = server_for(
         HttpApplication(
-            RouteTable(handlers.routes()),
+            handlers.routes(),
             budget=BodyBudget(1 << 20),
-            tell_bug=lambda path, bug: log("bug", path=path, bug=repr(bug)),
+            log_exception=lambda path, bug: log("bug", path=path, bug=repr(bug)),
             guard=handlers.guard if is_guarded or token_file else handlers.socket_guard,
         ),
         drain_s=0.1,
