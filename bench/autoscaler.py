@@ -203,7 +203,7 @@ class FakeBackend:
         clock, rng = MachineClock(), SeededRng(0)
         # Unlike an API server, this one never ends a watch.
         timing = InformerTiming(clock=clock, rng=rng, silence_s_max=3600)
-        cluster = KubeCluster(self, waiting=timing)
+        cluster = KubeCluster(self, timing=timing)
         extra = (PROVISIONING_REQUESTS, *TEMPLATE_RESOURCES) if settings.serves_requests else ()
         informers = ClusterInformers(cluster, log=log, resources=(*watched_resources(), *extra))
         self._watching = asyncio.create_task(informers.run())

@@ -216,7 +216,7 @@ async def _serving(fixture: SchedulerFixture) -> AsyncIterator[Listener]:
         NoOpCluster(ObjectStore()),
         fixture.live,
         settings=ExtenderSettings(),
-        times=ExtenderClocks(MachineClock(), MachineWallClock()),
+        clocks=ExtenderClocks(MachineClock(), MachineWallClock()),
         log=_discard_log,
     )
     listener, stop = open_listener("127.0.0.1:0"), asyncio.Event()

@@ -167,7 +167,7 @@ async def watch(url: str) -> dict[str, float]:
     with tempfile.TemporaryDirectory() as folder:
         options = ConnectionOptions(kubeconfig=_kubeconfig(Path(folder), url))
         async with await connect(options) as connection:
-            cluster = KubeCluster(connection, waiting=timing)
+            cluster = KubeCluster(connection, timing=timing)
             started_s, cpu_s = time.perf_counter(), time.process_time()
             tasks = [asyncio.create_task(cluster.follow(kind, inbox.put)) for kind in kinds]
             await until(len(kinds), 0)

@@ -4,7 +4,7 @@ groups:
 - name: springtide-replicas
   rules:
   - alert: SpringtideReplicasNoTarget
-    expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (hpa_could_serve == 1)) unless on (k8s_namespace_name, hpa_target_name) (hpa_scaling_target == 1 unless on (k8s_namespace_name, hpa_target_name, instance) hpa_could_serve == 0)
+    expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (hpa_could_serve == 1)) unless on (k8s_namespace_name, hpa_target_name) (hpa_scaling_target == 1 and on (k8s_namespace_name, hpa_target_name, instance) hpa_could_serve == 1)
     for: 3m
     labels:
       severity: critical

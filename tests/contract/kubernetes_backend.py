@@ -199,7 +199,7 @@ class KubernetesBackend:
         )
 
     def _cluster(self, transport: ApiTransport) -> Cluster:
-        return KubeCluster(transport, waiting=InformerTiming(clock=self._clock, rng=SeededRng(1)))
+        return KubeCluster(transport, timing=InformerTiming(clock=self._clock, rng=SeededRng(1)))
 
 
 def a_pod(name: str) -> Mapping[str, Any]:

@@ -168,14 +168,14 @@ def open_backend(request: pytest.FixtureRequest, tmp_path: Path) -> OpenBackend:
         async with serve_api(KubeApi(store, page_size=2)) as url:
             options = ConnectionOptions(kubeconfig=kubeconfig(tmp_path / "config", url))
             async with await connect(options) as connection:
-                yield FakeBackend(KubeCluster(connection, waiting=informer_timing()), store)
+                yield FakeBackend(KubeCluster(connection, timing=informer_timing()), store)
 
     @asynccontextmanager
     async def real() -> AsyncIterator[Backend]:
         assert plane is not None
         options = ConnectionOptions(kubeconfig=plane.kubeconfig("admin"))
         async with await connect(options) as connection:
-            yield RealBackend(KubeCluster(connection, waiting=informer_timing()), plane)
+            yield RealBackend(KubeCluster(connection, timing=informer_timing()), plane)
 
     backends: dict[str, OpenBackend] = {"memory": in_memory, "http": over_http, "real": real}
     return backends[request.param]

@@ -9,7 +9,6 @@ from msgspec.structs import replace
 from springtide.base.selectors import label_selector
 from springtide.base.taints import Taint
 from springtide.engine.placement.classes import bound_holding
-from springtide.engine.scheduler.attempt import AttemptContext, SchedulingAttempt, try_schedule
 from springtide.engine.scheduler.framework.framework import Framework
 from springtide.engine.scheduler.framework.nominated import NominatedPod, NominatedPods
 from springtide.engine.scheduler.framework.pod_info import build_pod_info
@@ -24,6 +23,7 @@ from springtide.model.pod_label_index import to_indexed_pod
 from tests.support.builders.records import resources
 from tests.support.reference import attempt as reference
 from tests.support.sampling import examples
+from tools.replay.attempt import AttemptContext, SchedulingAttempt, try_schedule
 
 NAMES = [f"n{index}" for index in range(4)]
 PRIORITIES = st.sampled_from([0, 0, 10, 100, 1000])

@@ -102,7 +102,7 @@ def test_arbitrary_bodies_get_200_and_do_not_affect_later_requests(
             cluster,
             new_scheduler(),
             settings=ExtenderSettings(deadlines=ExtenderDeadlines(bind_s=0.01)),
-            times=ExtenderClocks(MachineClock(), MachineWallClock()),
+            clocks=ExtenderClocks(MachineClock(), MachineWallClock()),
             log=log,
         )
         driver = process.driver

@@ -217,7 +217,7 @@ async def run_scenario(
     """Run the scenario and return the events after it has settled."""
     inbox: asyncio.Queue[InformerEvent[tuple[str, str]]] = asyncio.Queue(2)
     timing = InformerTiming(clock=LoopClock(), rng=SeededRng(1), pause=asyncio.sleep)
-    cluster = KubeCluster(DirectTransport(server.api, latency_s=0.3), waiting=timing)
+    cluster = KubeCluster(DirectTransport(server.api, latency_s=0.3), timing=timing)
     watch = asyncio.create_task(
         cluster.follow(TypedResource(PODS, versions), inbox.put, scope=scope)
     )

@@ -9,18 +9,16 @@ import pytest
 from examples.rooms import demo
 from examples.rooms.process_manager import ROOT, ProcessManager
 from tests.support.harness.etcd import MISSING, program
-from tests.support.releases import COMMITS
+from tests.support.releases import PREVIOUS
 
 pytestmark = [pytest.mark.skipif(not program(), reason=MISSING), pytest.mark.timeout(400)]
 
 
-@pytest.fixture(scope="module", params=list(COMMITS))
-def released(request, tmp_path_factory):
+@pytest.fixture(scope="module")
+def released(tmp_path_factory):
     """A command prefix under which Python imports the released library and example."""
     folder = tmp_path_factory.mktemp("release")
-    archive = subprocess.check_output(
-        ["git", "archive", COMMITS[request.param], "src", "examples"], cwd=ROOT
-    )
+    archive = subprocess.check_output(["git", "archive", PREVIOUS, "src", "examples"], cwd=ROOT)
     subprocess.run(["tar", "-x", "-C", folder], input=archive, check=True)
     prefix = ["env", "PYTHONSAFEPATH=1", f"PYTHONPATH={folder}/src:{folder}"]
     probe = [*prefix, sys.executable, "-c", "import springtide; print(springtide.__file__)"]

@@ -1,19 +1,11 @@
-"""The earlier releases, which the tests of upgrades take from the git history."""
+"""The last release, which the tests of upgrades take from the git history."""
 
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from bench.baseline import export_commit
 
-COMMITS: Final = {
-    "0.1.0": "b7ea037",
-    "0.1.0.post1": "a459451d",
-    "0.2.0": "c36da886",
-    "0.4.0": "9a566694",
-    "0.5.0": "797783e8",
-    "0.6.0": "9665870b",
-}
-PREVIOUS: Final = list(COMMITS.values())[-1]
+PREVIOUS: Final = "b9cffe55"
 
 
 class Checkout(NamedTuple):

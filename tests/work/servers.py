@@ -104,7 +104,7 @@ async def extender(size: int, counter: CallCounter) -> None:
         MemoryCluster(cluster.store),
         extenders.new_scheduler(),
         settings=ExtenderSettings(),
-        times=ExtenderClocks(LoopClock(), VirtualWallClock()),
+        clocks=ExtenderClocks(LoopClock(), VirtualWallClock()),
         log=CapturedLog(),
     )
     routes = {route.endpoint.path: route for route in server.handlers.scheduler_routes()}
@@ -177,7 +177,7 @@ async def adapter(size: int, counter: CallCounter) -> None:
         api,
         _DirectPrometheus(prometheus),
         settings=AdapterSettings(served=adapters.SERVED),
-        times=AdapterClocks(LoopClock(), VirtualWallClock()),
+        clocks=AdapterClocks(LoopClock(), VirtualWallClock()),
         log=CapturedLog(),
     )
     (route,) = (route for route in server.handlers.routes() if route.endpoint == EXTERNAL_METRIC)

@@ -13,7 +13,6 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from springtide.engine.scheduler.attempt import SchedulingAttempt
 from springtide.engine.scheduler.framework.claims_check import ClaimsCheck
 from springtide.engine.scheduler.framework.default_selector import selector_of
 from springtide.engine.scheduler.framework.fit_error import fit_error
@@ -45,6 +44,7 @@ from springtide.wire.k8s import DecodeCache, ObjectCollector, decode_node, decod
 from springtide.wire.k8s.kinds import group_of, is_supported_kind
 from springtide.wire.kubescheduler import CONSTRUCTION_VALIDATORS, from_json
 from tools.replay import kube_attempt, kube_devices
+from tools.replay.attempt import SchedulingAttempt
 from tools.replay.kube_scores import score_differences
 
 Case = Mapping[str, Any]

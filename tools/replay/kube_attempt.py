@@ -4,12 +4,6 @@ from collections.abc import Iterable, Iterator, Mapping
 from typing import Any, Protocol
 
 from springtide.engine.placement.classes import bound_holding
-from springtide.engine.scheduler.attempt import (
-    AttemptContext,
-    AttemptOutcome,
-    SchedulingAttempt,
-    try_schedule,
-)
 from springtide.engine.scheduler.framework.framework import Framework
 from springtide.engine.scheduler.framework.nominated import NominatedPod, NominatedPods
 from springtide.engine.scheduler.framework.pod_info import PodInfo
@@ -18,6 +12,7 @@ from springtide.model.ledger import Ledger
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.pod_label_index import to_indexed_pod
+from tools.replay.attempt import AttemptContext, AttemptOutcome, SchedulingAttempt, try_schedule
 
 Case = Mapping[str, Any]
 

@@ -35,7 +35,7 @@ class RestrictedAccess:
         self, config: AccessEntry, clocks: SimulationClocks, *, review: ReviewToken
     ) -> None:
         self._config = config
-        self._wall_clock = clocks.calendar
+        self._wall_clock = clocks.wall_clock
         readers = AccessPolicy(
             identities=frozenset(config.why_identities), field="access.whyIdentities"
         )

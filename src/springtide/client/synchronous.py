@@ -114,9 +114,9 @@ class Client:
 class Session:
     """A hypothetical cluster, valid within the block that opened it."""
 
-    def __init__(self, client: Client, held: ClientSessionState) -> None:
+    def __init__(self, client: Client, state: ClientSessionState) -> None:
         self._client = client
-        self._state = held
+        self._state = state
 
     @property
     def id(self) -> str:

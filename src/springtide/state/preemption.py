@@ -8,8 +8,8 @@ from typing import Final
 import numpy as np
 
 from springtide.engine.placement.schedulable import fill_nodes
-from springtide.engine.scheduler.attempt.post_filter import run_post_filters
 from springtide.engine.scheduler.framework.nominated import FilterRunner
+from springtide.engine.scheduler.post_filter import run_post_filters
 from springtide.engine.scheduler.preemption import NodeVictims
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.columns import Rows

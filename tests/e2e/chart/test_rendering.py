@@ -312,11 +312,3 @@ def test_the_cleanup_runs_where_its_server_does_and_only_if_there_is_one():
 
     assert job["spec"]["template"]["spec"]["nodeSelector"] == {"pool": "ops"}
     assert ("Job", "cleanup") not in render(off, "--set=autoscaler.enabled=false")
-
-
-@pytest.mark.parametrize(("tag", "may_create"), [("", False), ("0.4.0", True), ("0.40.0", False)])
-def test_only_an_older_image_may_create_placeholders_beside_itself(tag, may_create):
-    objects = render(f"--set=autoscaler.cloudProvider=placeholder,image.tag={tag}")
-
-    rule = {"apiGroups": [""], "resources": ["pods"], "verbs": ["create"]}
-    assert (rule in objects["Role", "autoscaler"]["rules"]) == may_create

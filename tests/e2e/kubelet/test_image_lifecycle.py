@@ -15,11 +15,13 @@ from tests.e2e.support.kubelet.configuration import NODE
 from tests.e2e.support.objects import NODES, PODS, a_pod, annotations
 from tests.support.builders.node_groups import device_profile, node_group, node_groups
 from tests.support.harness.polling import consistently, eventually
-from tests.support.releases import COMMITS, PREVIOUS
+from tests.support.releases import PREVIOUS
 from tools.kubectl import find_kubectl
 
 pytestmark = [pytest.mark.linux, pytest.mark.soak, pytest.mark.timeout(900)]
 
+RELEASE_0_5_0 = "797783e8"
+"""It left its placeholders in the chart's own namespace."""
 APART = "springtide-placeholders"
 POOL = {"pool": "gpu"}
 AMOUNTS = {"cpu": "24", "memory": "96Gi", "pods": "110"}
@@ -148,7 +150,7 @@ def test_turning_the_autoscaler_off_removes_only_its_marks(cluster):
 
 @pytest.mark.parametrize(
     ("release", "old_namespace"),
-    [(COMMITS["0.5.0"], "kube-system"), (PREVIOUS, APART)],
+    [(RELEASE_0_5_0, "kube-system"), (PREVIOUS, APART)],
     ids=["0.5.0", "previous"],
 )
 def test_a_release_upgrades_and_rolls_back_without_asking_for_a_node_twice(

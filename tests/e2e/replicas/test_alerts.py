@@ -106,7 +106,6 @@ BAD: Final[dict[str, tuple[Series, set[str]]]] = {
     "only a starting target": (members(("1", "0"), ("0", "1")), {"NoTarget"}),
     "no target for a moment": (members(("1", "1x28 0")), set()),
     "a scale-down": (members(("1", "1"), ("1", "0")), set()),
-    "a target of an earlier release": (members(("_", "1"), ("1", "0")), set()),
     "starting pods": (members(("0", "0")), set()),
     "drain_all or observe": (members(("_", "0")), set()),
     "two leaders": ({LEADER_SERIES.format(WORKLOAD, 1): "1x60"}, {"TwoLeaders"}),

@@ -146,7 +146,7 @@ async def connected(plane: ControlPlane) -> AsyncIterator[KubeConnection]:
 def new_store(connection: KubeConnection, pod: str) -> KubernetesStore:
     clock = MachineClock()
     return KubernetesStore(
-        KubeCluster(connection, waiting=InformerTiming(clock=clock, rng=SeededRng(1))),
+        KubeCluster(connection, timing=InformerTiming(clock=clock, rng=SeededRng(1))),
         KubernetesStoreConfig(
             namespace="default", pod=pod, workload="chat", selector="app=chat", port=8080
         ),
@@ -239,7 +239,7 @@ def test_no_member_may_scale_anything(plane: ControlPlane) -> None:
     async def scenario() -> None:
         async with connected(plane) as connection:
             cluster = KubeCluster(
-                connection, waiting=InformerTiming(clock=MachineClock(), rng=SeededRng(1))
+                connection, timing=InformerTiming(clock=MachineClock(), rng=SeededRng(1))
             )
             assert (await cluster.read_scale(workload)).desired == 3
             with pytest.raises(ForbiddenError):

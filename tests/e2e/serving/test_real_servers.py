@@ -15,7 +15,6 @@ from pathlib import Path
 import pytest
 
 from springtide.replicas.model.member import TARGET_LABEL
-from springtide.replicas.wire.pods import ANNOTATION
 from tests.e2e.support.replicas.autoscaling import EXPECTED, HPAS, condition, metric_value
 from tests.e2e.support.serving.cluster import ServingCluster, serving_cluster, skip_reason
 from tests.e2e.support.serving.manifests import (
@@ -27,7 +26,7 @@ from tests.e2e.support.serving.manifests import (
 from tests.e2e.support.serving.servers import HAPROXY, LLAMA_SERVER, SLOTS, completion
 from tests.e2e.support.serving.workload import WAIT_S, ServingWorkload, serving_workload
 from tests.support.harness.polling import consistently, eventually
-from tests.support.releases import COMMITS, PREVIOUS
+from tests.support.releases import PREVIOUS
 
 pytestmark = [pytest.mark.linux, pytest.mark.timeout(900)]
 
@@ -42,9 +41,6 @@ SORT_KEYS = {"name": str, "hash": lambda pod: zlib.crc32(pod.encode())}
 ORDERS = frozenset(product(SORT_KEYS, (True, False)))
 # With these bounds, chance misses one of the orders less than once in 10,000 runs.
 UPDATES_MAX, CRASHES_MAX = 8, 24
-
-RELEASE_WITH_RANKS = COMMITS["0.4.0"]
-"""Its members leave a Deployment's Service by their rank."""
 
 both_kinds = pytest.mark.parametrize("kind", ["StatefulSet", "Deployment"])
 deployment = pytest.mark.parametrize("kind", ["Deployment"])
@@ -279,41 +275,14 @@ def released_sidecar(cluster: ServingCluster, commit: str) -> dict:
         "env": [{"name": "PYTHONPATH", "value": f"{folder}/src"}],
         "volumeMounts": [{"name": "released", "mountPath": folder}],
     }
-    if commit == RELEASE_WITH_RANKS:
-        sidecar["readinessProbe"] = None
-        # With this ID, a new pod would take an old one's rank whatever their names are.
-        sidecar["args"] = ["replicas", "run", "--config=/config/replicas.json", "--id=1"]
     volume = {"name": "released", "hostPath": {"path": folder}}
     return {"spec": {"template": {"spec": {"containers": [sidecar], "volumes": [volume]}}}}
 
 
 @pytest.mark.soak
-@pytest.mark.parametrize(
-    ("kind", "replicas", "endpoints_min"),
-    [("Deployment", 1, 1), ("Deployment", 3, 3), ("StatefulSet", 3, 2)],
-)
-def test_upgrade_from_members_with_ranks_keeps_the_endpoints(workload, replicas, endpoints_min):
-    workload.extra_patch = released_sidecar(workload.cluster, RELEASE_WITH_RANKS)
-    start(workload, replicas)
-    for pod in workload.pods().values():
-        assert "followsVictims" not in pod["metadata"]["annotations"][ANNOTATION]
-
-    with step(workload, "upgrade", endpoints_min=endpoints_min):
-        workload.extra_patch = {}
-        workload.install_springtide(replicas)
-        workload.wait_for_rollout()
-        workload.wait_for_pods(replicas)
-
-    with step(workload, "scale-down", endpoints_min=1):
-        workload.clients.keep(CLIENTS_FOR_PODS[1])
-        workload.wait_for_pods(1)
-
-
-@pytest.mark.soak
 @both_kinds
-@pytest.mark.parametrize("release", [COMMITS["0.5.0"], PREVIOUS], ids=["0.5.0", "previous"])
-def test_upgrade_in_the_middle_of_a_released_scale_down_cuts_no_session(workload, release):
-    workload.extra_patch = released_sidecar(workload.cluster, release)
+def test_upgrade_in_the_middle_of_a_released_scale_down_cuts_no_session(workload):
+    workload.extra_patch = released_sidecar(workload.cluster, PREVIOUS)
     first, second, third = start(workload, 3)
     workload.extra_patch = {}
     # The update of a StatefulSet takes its drained pods for available, so two must stay.

@@ -95,7 +95,7 @@ def admin_cluster(plane: ControlPlane) -> Iterator[tuple[KubeCluster, Background
         )
         timing = InformerTiming(clock=MachineClock(), rng=SeededRng(1), pause=asyncio.sleep)
         try:
-            yield KubeCluster(connection, waiting=timing), background
+            yield KubeCluster(connection, timing=timing), background
         finally:
             background.run(connection.__aexit__(None, None, None))
 

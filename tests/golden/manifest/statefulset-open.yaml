@@ -144,7 +144,7 @@ spec:
   - name: chat-replicas
     rules:
     - alert: SpringtideReplicasNoTarget
-      expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (hpa_could_serve{k8s_namespace_name="game",hpa_target_name="chat"} == 1)) unless on (k8s_namespace_name, hpa_target_name) (hpa_scaling_target{k8s_namespace_name="game",hpa_target_name="chat"} == 1 unless on (k8s_namespace_name, hpa_target_name, instance) hpa_could_serve{k8s_namespace_name="game",hpa_target_name="chat"} == 0)
+      expr: count by (k8s_namespace_name, hpa_target_name) (count by (k8s_namespace_name, hpa_target_name, instance) (hpa_could_serve{k8s_namespace_name="game",hpa_target_name="chat"} == 1)) unless on (k8s_namespace_name, hpa_target_name) (hpa_scaling_target{k8s_namespace_name="game",hpa_target_name="chat"} == 1 and on (k8s_namespace_name, hpa_target_name, instance) hpa_could_serve{k8s_namespace_name="game",hpa_target_name="chat"} == 1)
       for: 3m
       labels:
         severity: critical

@@ -123,7 +123,7 @@ def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
             async with (
                 await connect(options) as connection,
                 running_extender(
-                    KubeCluster(connection, waiting=timing),
+                    KubeCluster(connection, timing=timing),
                     settings=settings,
                     scheduler=new_scheduler(DeviceSchedulerSettings(evicts=True)),
                     election=LeaderElectionConfig(

@@ -53,7 +53,7 @@ async def exercise_store(api: KubeApi, *, is_observing: bool) -> None:
     """Call every store operation that a member uses."""
     clock = LoopClock()
     store = KubernetesStore(
-        KubeCluster(DirectTransport(api), waiting=InformerTiming(clock=clock, rng=SeededRng(1))),
+        KubeCluster(DirectTransport(api), timing=InformerTiming(clock=clock, rng=SeededRng(1))),
         KubernetesStoreConfig(
             namespace="default",
             pod="chat-0",

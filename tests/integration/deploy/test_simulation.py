@@ -83,8 +83,8 @@ def test_role_grants_exactly_the_permissions_used(tmp_path: Path) -> None:
                 settings=settings_with(
                     access=AccessPolicy(identities=frozenset(section().identities))
                 ),
-                follow=ReadOnlyWatcher(connection, waiting=timing).follow,
-                cluster=ReadOnlyWatcher(connection, waiting=timing),
+                follow=ReadOnlyWatcher(connection, timing=timing).follow,
+                cluster=ReadOnlyWatcher(connection, timing=timing),
                 review=TokenReviews(connection, audiences=["us"]).user,
             ) as server,
         ):

@@ -204,7 +204,7 @@ async def running_adapter(
                 serves_custom_metrics=serves_custom_metrics,
                 deadlines=AdapterTimeouts(drain_s=1.0),
             ),
-            times=AdapterClocks(MachineClock(), MachineWallClock()),
+            clocks=AdapterClocks(MachineClock(), MachineWallClock()),
             log=log,
             upstream=upstream,
         )

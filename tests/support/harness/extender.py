@@ -205,7 +205,7 @@ async def running_extender(
         cluster,
         scheduler or new_scheduler(),
         settings=settings or ExtenderSettings(deadlines=ExtenderDeadlines(drain_s=1.0)),
-        times=ExtenderClocks(MachineClock(), MachineWallClock()),
+        clocks=ExtenderClocks(MachineClock(), MachineWallClock()),
         log=log,
         candidacy=election,
         watchdog=watchdog,

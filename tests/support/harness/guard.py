@@ -87,7 +87,7 @@ async def running_guard(
             auth_api,
             client,
             settings=settings,
-            times=AdapterClocks(MachineClock(), MachineWallClock()),
+            clocks=AdapterClocks(MachineClock(), MachineWallClock()),
             log=log,
             renewal_s=0.01,
         )

@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 
 from springtide.engine.placement.classes import bound_holding
-from springtide.engine.scheduler.attempt import AttemptContext, SchedulingAttempt, try_schedule
 from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
 from springtide.engine.scheduler.framework.nominated import NominatedPod, NominatedPods
 from springtide.engine.scheduler.framework.pod_info import build_pod_info
@@ -17,6 +16,7 @@ from springtide.model.pod_affinity import NO_INTER_POD_CONSTRAINTS, InterPodCons
 from springtide.model.pod_label_index import to_indexed_pod
 from springtide.model.storage import StorageObjects
 from tests.support.builders.records import resources
+from tools.replay.attempt import AttemptContext, SchedulingAttempt, try_schedule
 
 
 def pod(

@@ -169,7 +169,7 @@ async def simulator(
     server = SimulationServer(
         context_factory(None, PlacementPolicies(), node_selector={}, bounds=settings.bounds),
         settings=settings,
-        times=SimulationClocks(MachineClock(), MachineWallClock()),
+        clocks=SimulationClocks(MachineClock(), MachineWallClock()),
         make_name=lambda: f"session-{next(numbers)}",
         log=log,
         review=review,

@@ -34,7 +34,7 @@ from springtide.runtime.service import AsyncCallback, Listeners, Service, serve
 
 class ExtenderClocks(msgspec.Struct, frozen=True):
     clock: Clock
-    calendar: WallClock
+    wall_clock: WallClock
 
 
 class ExtenderServer:
@@ -44,7 +44,7 @@ class ExtenderServer:
         live: DeviceScheduler,
         *,
         settings: ExtenderSettings,
-        times: ExtenderClocks,
+        clocks: ExtenderClocks,
         log: Log,
         candidacy: LeaderElectionConfig | None = None,
         watchdog: Watchdog | None = None,
@@ -58,7 +58,7 @@ class ExtenderServer:
         deadlines, sizes = settings.deadlines, settings.sizes
         self.writer = ApiWriter(
             cluster,
-            times.calendar,
+            clocks.wall_clock,
             limits=WriterLimits(
                 request_s=deadlines.request_s,
                 requests_max=sizes.requests,
@@ -70,25 +70,25 @@ class ExtenderServer:
         self.driver = SchedulerDriver(
             live,
             self.writer,
-            clock=times.clock,
-            wall_clock=times.calendar,
+            clock=clocks.clock,
+            wall_clock=clocks.wall_clock,
             timeouts=DriverTimeouts(ready_s=deadlines.ready_s, bind_s=deadlines.bind_s),
             metrics=ExtenderMetrics(self.registry),
             log=log,
         )
-        self.informers = ExtenderInformers(cluster, self.driver, clock=times.clock, log=log)
+        self.informers = ExtenderInformers(cluster, self.driver, clock=clocks.clock, log=log)
         self._elector = create_elector(
             cluster,
             candidacy,
             on_change=self.driver.set_leading,
-            clock=times.clock,
-            wall_clock=times.calendar,
+            clock=clocks.clock,
+            wall_clock=clocks.wall_clock,
             watchdog=watchdog,
             log=log,
         )
         self.driver.holds_lease = self.writer.holds_lease = self._elector.is_leader
         self.registry.register(
-            ExtenderStatusCollector(self.driver, self.writer, self.informers, times.clock)
+            ExtenderStatusCollector(self.driver, self.writer, self.informers, clocks.clock)
         )
         self.handlers = ExtenderHandlers(
             self.driver,
@@ -104,7 +104,7 @@ class ExtenderServer:
         self._guard = guard or (
             require_client_cert if settings.needs_client_certificate else allow_all
         )
-        self.profiles = self._create_profile_controller(times) if settings.keeps_profiles else None
+        self.profiles = self._create_profile_controller(clocks) if settings.keeps_profiles else None
 
     def _create_profile_controller(self, clocks: ExtenderClocks) -> ProfileController:
         """Create the DeviceProfile controller, which writes only while this replica leads."""
@@ -112,7 +112,7 @@ class ExtenderServer:
         controller = ProfileController(
             self._cluster,
             driver.scheduler.families,
-            wall_clock=clocks.calendar,
+            wall_clock=clocks.wall_clock,
             component=settings.component,
             request_timeout_s=settings.deadlines.request_s,
             log=self._log,

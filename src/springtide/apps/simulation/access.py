@@ -47,7 +47,7 @@ ReviewToken = Callable[[str], Awaitable[str]]
 
 class SimulationClocks(msgspec.Struct, frozen=True):
     clock: Clock
-    calendar: WallClock
+    wall_clock: WallClock
 
 
 class AccessDenial(msgspec.Struct, frozen=True, kw_only=True):
@@ -118,7 +118,7 @@ class AccessControl:
         clock = clocks.clock
         self._access = access
         self._clock = clock
-        self._wall_clock = clocks.calendar
+        self._wall_clock = clocks.wall_clock
         self._tokens = None if review is None else TokenCache(review, clock)
         self._limiter = RateLimiter(per_s=access.calls_per_s, burst=access.burst)
 

@@ -135,7 +135,7 @@ class SimulationHandlers:
 
     def _now(self) -> RequestTime:
         return RequestTime(
-            elapsed_s=self._clocks.clock.monotonic_s(), unix_s=self._clocks.calendar.unix_s()
+            elapsed_s=self._clocks.clock.monotonic_s(), unix_s=self._clocks.wall_clock.unix_s()
         )
 
     async def _metrics(self, _request: HttpRequest) -> HttpResponse:

@@ -34,7 +34,7 @@ class SimulationServer:
         make: ContextFactory,
         *,
         settings: SimulationSettings,
-        times: SimulationClocks,
+        clocks: SimulationClocks,
         make_name: SessionIdFactory,
         log: Log,
         review: ReviewToken | None = None,
@@ -42,7 +42,7 @@ class SimulationServer:
     ) -> None:
         self._live_nodes = live_nodes
         self._settings = settings
-        self._clocks = times
+        self._clocks = clocks
         self._log = log
         self.registry = CollectorRegistry()
         self.ready = asyncio.Event()
@@ -50,7 +50,7 @@ class SimulationServer:
         self._has_profiles = False
         self.queues = SimulationQueues(
             make,
-            times.clock,
+            clocks.clock,
             queued_max=settings.limits.waiting,
             live=None if live_nodes is None else live_nodes.usage,
         )
@@ -58,7 +58,7 @@ class SimulationServer:
         self.handlers = SimulationHandlers(
             self.queues,
             limits=settings.limits,
-            clocks=times,
+            clocks=clocks,
             new_session_id=make_name,
             readiness=SimulationReadiness(synced=self.ready, checks=self._readiness),
             registry=self.registry,
@@ -71,7 +71,7 @@ class SimulationServer:
                 profiles=lambda: len(self.queues.profiles),
             )
         )
-        self._guard = AccessControl(settings.access, times, review=review)
+        self._guard = AccessControl(settings.access, clocks, review=review)
 
     async def run(
         self,

@@ -18,7 +18,7 @@ from uvicorn._types import ASGI3Application, ASGIReceiveCallable, HTTPScope
 
 from springtide.apps.ui.feed import ReportFeed
 from springtide.apps.ui.page import render_page
-from springtide.apps.ui.reports import SECTIONS, ReportBuilder, encode
+from springtide.apps.ui.reports import SECTIONS, encode
 from springtide.apps.ui.what_if import MANIFEST_BYTES_MAX, PODS_MAX
 from springtide.base.errors import SpringtideError
 from springtide.base.escaping import escape_lines
@@ -80,7 +80,9 @@ def build_application(feed: ReportFeed, token: str) -> Starlette:
                 compute = partial(builder.plan_manifest, text=await _read_manifest(request))
             else:
                 query = msgspec.convert(dict(request.query_params), _WhatIfQuery, strict=False)
-                compute = partial(_plan_pods, builder, query)
+                compute = partial(
+                    builder.plan_pods, size=query.size, count=query.count, model=query.model
+                )
             report = await feed.what_if(compute)
         except bodies.BodyTooLargeError:
             text = f"The manifest is larger than {MANIFEST_BYTES_MAX // 1024} KiB. Pass it to `springtide plan` as a file."
@@ -106,12 +108,6 @@ def build_application(feed: ReportFeed, token: str) -> Starlette:
         ],
         middleware=[Middleware(TrustedHostMiddleware, allowed_hosts=[LOOPBACK, "localhost"])],
     )
-
-
-def _plan_pods(builder: ReportBuilder, query: _WhatIfQuery, decoded: DecodedInput) -> object:
-    """This route was released with the plan's fields at the top level."""
-    result = builder.plan_pods(decoded, query.size, query.count, query.model)
-    return {**msgspec.to_builtins(result.plan), "jobs": result.jobs}
 
 
 async def _read_manifest(request: Request) -> bytes:

@@ -131,10 +131,10 @@ async def _serve(
                     document.access, SimulationClocks(clock, wall_clock), review=review
                 )
             server = ExtenderServer(
-                kube.KubeCluster(connection, waiting=timing),
+                kube.KubeCluster(connection, timing=timing),
                 prepared.scheduler,
                 settings=prepared.settings,
-                times=ExtenderClocks(clock, wall_clock),
+                clocks=ExtenderClocks(clock, wall_clock),
                 log=log,
                 candidacy=prepared.election,
                 guard=guard,

@@ -153,7 +153,7 @@ async def _serve(prepared: SimulationSetup, parent: int | None, log: Log) -> Non
             connection = await stack.enter_async_context(
                 await kube.connect(prepared.connection_options)
             )
-            watcher = kube.ReadOnlyWatcher(connection, waiting=kube.machine_timing())
+            watcher = kube.ReadOnlyWatcher(connection, timing=kube.machine_timing())
             watch = watcher.follow if _watches_profiles(prepared.entry) else None
             if prepared.scheduler is not None:
                 live_nodes = LiveNodeCache(
@@ -162,7 +162,7 @@ async def _serve(prepared: SimulationSetup, parent: int | None, log: Log) -> Non
         server = SimulationServer(
             prepared.new_context,
             settings=prepared.settings,
-            times=SimulationClocks(clock, wall_clock),
+            clocks=SimulationClocks(clock, wall_clock),
             make_name=lambda: random_bytes(SESSION_ID_BYTES).hex(),
             log=log,
             review=_review(prepared.entry, connection),

@@ -71,7 +71,7 @@ async def _serve(
             connection,
             await stack.enter_async_context(PrometheusClient(prometheus)),
             settings=settings,
-            times=AdapterClocks(MachineClock(), MachineWallClock()),
+            clocks=AdapterClocks(MachineClock(), MachineWallClock()),
             log=log,
             upstream=upstream,
         )

@@ -51,7 +51,7 @@ async def _serve(
             await stack.enter_async_context(await kube.connect(cluster)),
             await stack.enter_async_context(PrometheusClient(prometheus)),
             settings=settings,
-            times=AdapterClocks(MachineClock(), MachineWallClock()),
+            clocks=AdapterClocks(MachineClock(), MachineWallClock()),
             log=log,
         )
         await server.run(listeners, shutdown_event())

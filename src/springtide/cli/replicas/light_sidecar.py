@@ -55,7 +55,7 @@ def run(
                     client,
                     pod,
                     stop=stop,
-                    calendar=MachineWallClock(),
+                    wall_clock=MachineWallClock(),
                     log=log,
                     drain_timeout_s=drain_timeout_s,
                     proxy=ProxySocket(proxy_socket) if proxy_socket else None,

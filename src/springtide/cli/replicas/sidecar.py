@@ -136,7 +136,7 @@ def _handlers(
     read_pod, marker = None, None
     if pod := pod_client(loaded.document, controller.identity, system.log):
         read_pod = pod.read_for_hook
-        marker = PodMarker(pod, requests, calendar=system.calendar, log=system.log)
+        marker = PodMarker(pod, requests, wall_clock=system.calendar, log=system.log)
     return SidecarHandlers(
         controller,
         loaded.value,

@@ -49,7 +49,6 @@ from springtide.edge.cluster.kinds import (
     QUOTAS,
     REPLICA_SETS,
     STATEFUL_SETS,
-    Decode,
     ObjectRef,
     TypedResource,
     WatchScope,
@@ -57,7 +56,7 @@ from springtide.edge.cluster.kinds import (
     pod_ref,
     raw,
 )
-from springtide.edge.cluster.port import NO_GRACE, Cluster, EventHandler, MetadataPatch
+from springtide.edge.cluster.port import Cluster, EventHandler, MetadataPatch
 from springtide.edge.cluster.watch_status import WatchStatus
 
 __all__ = [
@@ -70,7 +69,6 @@ __all__ = [
     "LEASE",
     "LEASES",
     "NODES",
-    "NO_GRACE",
     "PODS",
     "PROFILES",
     "QUOTAS",
@@ -85,7 +83,6 @@ __all__ = [
     "ClusterUnreachableError",
     "ConflictError",
     "ConnectionLostError",
-    "Decode",
     "Deleted",
     "EventHandler",
     "EvictionBlockedError",

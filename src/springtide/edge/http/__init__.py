@@ -10,7 +10,6 @@ from springtide.edge.http.errors import (
     HttpStatusError,
     HttpTimeoutError,
     HttpUnreachableError,
-    MalformedHttpResponseError,
     ResponseTooLargeError,
 )
 from springtide.edge.http.tls import client_context
@@ -21,7 +20,6 @@ __all__ = [
     "HttpStatusError",
     "HttpTimeoutError",
     "HttpUnreachableError",
-    "MalformedHttpResponseError",
     "ResponseTooLargeError",
     "bearer",
     "client_context",

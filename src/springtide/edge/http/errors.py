@@ -10,8 +10,8 @@ class HttpError(SpringtideError):
 class HttpUnreachableError(HttpError):
     """The connection failed or broke; the message includes the underlying cause."""
 
-    def __init__(self, url: str, why: str, *, verb: str = "Post") -> None:
-        super().__init__(f'{verb} "{url}": {why}')
+    def __init__(self, url: str, reason: str, *, verb: str = "Post") -> None:
+        super().__init__(f'{verb} "{url}": {reason}')
 
 
 class HttpTimeoutError(HttpError):
@@ -43,14 +43,14 @@ class ResponseTooLargeError(HttpError):
 class MalformedHttpResponseError(HttpError):
     """The response body is not in the expected format."""
 
-    def __init__(self, url: str, why: str, *, verb: str = "Get") -> None:
-        super().__init__(f'{verb} "{url}": {why}')
+    def __init__(self, url: str, reason: str, *, verb: str = "Get") -> None:
+        super().__init__(f'{verb} "{url}": {reason}')
 
 
 class HttpConfigError(HttpError):
     """A TLS, token or proxy setting is unusable; `field` names it, if it is configured."""
 
-    def __init__(self, field: str, why: str) -> None:
-        super().__init__(f"{field}: {why}" if field else why)
+    def __init__(self, field: str, reason: str) -> None:
+        super().__init__(f"{field}: {reason}" if field else reason)
         self.field = field
-        self.reason = why
+        self.reason = reason

@@ -12,18 +12,11 @@ from springtide.edge.cluster.errors import (
     ForbiddenError,
     GoneError,
     KubeconfigError,
-    MalformedApiResponseError,
     NotServedError,
-    ThrottledError,
     UnauthorizedError,
 )
 from springtide.edge.kube.cluster import KubeCluster
-from springtide.edge.kube.connection import (
-    REQUEST_TIMEOUT_S,
-    ConnectionOptions,
-    KubeConnection,
-    connect,
-)
+from springtide.edge.kube.connection import ConnectionOptions, KubeConnection, connect
 from springtide.edge.kube.credentials import context_namespace
 from springtide.edge.kube.dry_run import dry_run_pods, dry_run_workloads
 from springtide.edge.kube.dump import ClusterDump, dump_cluster
@@ -39,7 +32,6 @@ from springtide.edge.kube.transport import ApiResponse
 from springtide.edge.kube.watchdog import LeaseWatchdog
 
 __all__ = [
-    "REQUEST_TIMEOUT_S",
     "ApiBackoff",
     "ApiResponse",
     "ApiServerError",
@@ -56,11 +48,9 @@ __all__ = [
     "KubeConnection",
     "KubeconfigError",
     "LeaseWatchdog",
-    "MalformedApiResponseError",
     "NotServedError",
     "ReadOnlyWatcher",
     "ServiceProxyRequest",
-    "ThrottledError",
     "TokenReviews",
     "UnauthorizedError",
     "connect",

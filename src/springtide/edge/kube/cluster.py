@@ -116,10 +116,10 @@ _WRITTEN: Final = msgspec.json.Decoder(_WriteResponse)
 class KubeCluster:
     """See `Cluster` for the methods' contracts. The caller owns the transport."""
 
-    def __init__(self, transport: ApiTransport, *, waiting: InformerTiming) -> None:
+    def __init__(self, transport: ApiTransport, *, timing: InformerTiming) -> None:
         self._transport = transport
-        self._timing = waiting
-        self._versions = ServedVersions(self._get, waiting.backoff)
+        self._timing = timing
+        self._versions = ServedVersions(self._get, timing.backoff)
 
     async def follow(
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS

@@ -13,7 +13,7 @@ from springtide.edge.machine import MachineClock, SeededRng, random_seed
 async def open_cluster(options: ConnectionOptions) -> AsyncIterator[KubeCluster]:
     """Connect for the duration of the block. Raises `KubeconfigError`."""
     async with await connect(options) as connection:
-        yield KubeCluster(connection, waiting=machine_timing())
+        yield KubeCluster(connection, timing=machine_timing())
 
 
 def machine_timing() -> InformerTiming:

@@ -23,9 +23,9 @@ _SUCCESS: Final = range(200, 300)
 
 
 class ReadOnlyWatcher:
-    def __init__(self, transport: ApiTransport, *, waiting: InformerTiming) -> None:
+    def __init__(self, transport: ApiTransport, *, timing: InformerTiming) -> None:
         self._transport = transport
-        self._timing = waiting
+        self._timing = timing
 
     async def follow(
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS

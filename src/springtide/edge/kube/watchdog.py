@@ -53,7 +53,7 @@ class LeaseWatchdog:
             return False
         try:
             async with self._connection.separate() as fresh, asyncio.timeout(stale_s):
-                cluster = KubeCluster(fresh, waiting=self._timing)
+                cluster = KubeCluster(fresh, timing=self._timing)
                 current = await cluster.read_lease(lease.namespace, lease.name)
         except (ClusterError, TimeoutError) as error:
             self._log("lease_unknown", is_fault=True, message=str(error) or "the request timed out")

@@ -8,11 +8,10 @@ from springtide.edge.sweep.errors import (
     DaskConfigError,
     DaskUnreachableError,
     MissingPackageError,
-    SweepError,
     WorkerDiedError,
 )
 from springtide.edge.sweep.local import InProcessSweep, ProcessSweep
-from springtide.edge.sweep.port import NamedJob, Sweep
+from springtide.edge.sweep.port import Sweep
 from springtide.edge.sweep.remote import DaskSweep
 
 __all__ = [
@@ -21,9 +20,7 @@ __all__ = [
     "DaskUnreachableError",
     "InProcessSweep",
     "MissingPackageError",
-    "NamedJob",
     "ProcessSweep",
     "Sweep",
-    "SweepError",
     "WorkerDiedError",
 ]

@@ -9,10 +9,9 @@ import msgspec
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.extenders import FAILURE
 from springtide.engine.placement.tables import ClassTables
-from springtide.engine.scheduler.attempt.attempt import NO_NODES, truncate_event
-from springtide.engine.scheduler.attempt.post_filter import deallocation_message, run_post_filters
-from springtide.engine.scheduler.framework.fit_error import fit_error
+from springtide.engine.scheduler.framework.fit_error import NO_NODES, fit_error, truncate_event
 from springtide.engine.scheduler.framework.nominated import FilterRunner
+from springtide.engine.scheduler.post_filter import deallocation_message, run_post_filters
 from springtide.engine.scheduler.preemption import EvictablePods
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod

@@ -12,7 +12,7 @@ import msgspec
 
 from springtide.replicas.engine.labels import LabelState
 from springtide.replicas.engine.phases import PHASE_BITS, RoundPhase, exported_replicas, phase
-from springtide.replicas.model.behavior import SAFE, ControllerMode, ScalingBehavior
+from springtide.replicas.model.behavior import SAFE, ScalingBehavior
 from springtide.replicas.model.member import Member
 from springtide.replicas.model.status import ScalingStatus
 
@@ -74,11 +74,6 @@ class ExportedValues(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     generation: int
     phase: int
     status_age_ms: int
-
-
-def expect_name(knobs: ScalingBehavior) -> str:
-    """Return the metric name. Observe mode uses one that no HPA reads."""
-    return EXPECT_OBSERVED if knobs.mode is ControllerMode.OBSERVE else EXPECT
 
 
 def exported_values(rules: ExportRules, member: ExportInput) -> ExportedValues:

@@ -32,24 +32,16 @@ def member_indexes(members: Iterable[Member]) -> dict[str, int]:
     }
 
 
-def drains_by_rank(member: Member) -> bool:
-    """Return whether a Deployment's member has registered and ignores the victims, as 0.4.0 does."""
-    return member.started_ms > 0 and not member.follows_victims
-
-
 def number_members(members: Collection[Member], victims: Container[str]) -> tuple[Member, ...]:
     """Give a Deployment's members the indexes for their records and for `owner_of`.
 
     These decide no label. Departing members come last, so that keys belong to those that stay.
     """
 
-    def position(member: Member) -> tuple[int, int, str]:
-        if drains_by_rank(member):
-            # It numbers itself, and sees all others after its own kind.
-            return 0, member.id, member.name
+    def position(member: Member) -> tuple[bool, str]:
         is_departing = member.is_stopping or member.name in victims
         # The ID is left out, because a pod has another one while its member restarts.
-        return (2 if is_departing and not member.is_target else 1), 0, member.name
+        return is_departing and not member.is_target, member.name
 
     ordered = sorted(members, key=position)
     return tuple(replace(member, index=index) for index, member in enumerate(ordered, start=1))

@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 
 from springtide.replicas.engine.metric_names import label_name
-from springtide.replicas.model.policy import LabelMatcher, MatchOperator
+from springtide.replicas.model.policy import LabelMatcher
 from springtide.replicas.model.workload import WorkloadIdentity
 
 TARGET_NAME: Final = "hpa_target_name"
@@ -33,14 +33,6 @@ def selectors(
     by_label.update((matcher.label, matcher) for matcher in exact)
     omitted = {label_name(name) for name in without}
     return tuple(by_label[label] for label in sorted(by_label) if label not in omitted)
-
-
-def is_scoped(matchers: Iterable[LabelMatcher]) -> bool:
-    """Return whether only members of one workload can match."""
-    return any(
-        matcher.label == TARGET_NAME and matcher.operator is MatchOperator.EQUAL and matcher.value
-        for matcher in matchers
-    )
 
 
 def selector(name: str, matchers: Iterable[LabelMatcher]) -> str:

@@ -28,8 +28,8 @@ class CommandExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class CommandExecutor:
-    def __init__(self, called: CommandExecutorConfig) -> None:
-        self._config = called
+    def __init__(self, config: CommandExecutorConfig) -> None:
+        self._config = config
 
     async def observe(self) -> MemberObservation:
         command = self._config.observe

@@ -95,9 +95,9 @@ _PODS: Final = msgspec.json.Decoder(_Pods)
 
 
 class KubeScaleExecutor:
-    def __init__(self, api: ApiTransport, place: ScaleTargetRef) -> None:
+    def __init__(self, api: ApiTransport, target: ScaleTargetRef) -> None:
         self._api = api
-        self._target = place
+        self._target = target
         self._version = ""
         self._all_started_version = ""
         self._uid = ""

@@ -46,8 +46,8 @@ class ProcessExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ProcessExecutor:
-    def __init__(self, pool: ProcessExecutorConfig) -> None:
-        self._config = pool
+    def __init__(self, config: ProcessExecutorConfig) -> None:
+        self._config = config
 
     async def observe(self) -> MemberObservation:
         try:

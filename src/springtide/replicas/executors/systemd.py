@@ -39,8 +39,8 @@ class SystemdExecutorConfig(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SystemdExecutor:
-    def __init__(self, units: SystemdExecutorConfig) -> None:
-        self._config = units
+    def __init__(self, config: SystemdExecutorConfig) -> None:
+        self._config = config
 
     async def observe(self) -> MemberObservation:
         pattern = self._config.unit("*")

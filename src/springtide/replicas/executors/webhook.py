@@ -69,15 +69,15 @@ class _PendingRequest(msgspec.Struct, kw_only=True):
 
 
 class WebhookExecutor(HttpClientOwner):
-    def __init__(self, hook: WebhookExecutorConfig) -> None:
-        self._config = hook
+    def __init__(self, config: WebhookExecutorConfig) -> None:
+        self._config = config
         self._pending: _PendingRequest | None = None
         self._generation: int | None = None
         self._used_counts: set[int] = set()
         limits = httpx2.Limits(max_connections=CONNECTIONS_MAX, max_keepalive_connections=0)
-        headers = {"Accept": "application/json", **hook.headers}
+        headers = {"Accept": "application/json", **config.headers}
         super().__init__(
-            new_client(headers, tls=hook.tls, limits=limits, server_name=hook.server_name)
+            new_client(headers, tls=config.tls, limits=limits, server_name=config.server_name)
         )
 
     async def observe(self) -> MemberObservation:

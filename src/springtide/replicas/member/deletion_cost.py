@@ -10,7 +10,6 @@ from springtide.replicas.engine.config import export_rules
 from springtide.replicas.engine.deployment.plan import DeploymentPlan
 from springtide.replicas.engine.deployment.pods import DeploymentPod, counted_pods, ranked_pods
 from springtide.replicas.engine.deployment.view import DeploymentMemory, DeploymentView
-from springtide.replicas.engine.members import drains_by_rank
 from springtide.replicas.engine.victims import (
     CostsPlanned,
     DrainsSeen,
@@ -94,7 +93,6 @@ class DeletionCoordinator:
             is_stalled=is_stalled,
             is_stale=not is_current,
             is_frozen=bool(self.state.wrong_victims),
-            has_ranks=any(drains_by_rank(member) and member.is_alive for member in self._members),
         )
 
     def stateful_count(self, status: ScalingStatus | None) -> int | None:

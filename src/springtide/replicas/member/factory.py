@@ -170,7 +170,7 @@ async def _open_kubernetes_store(
     informer_timing = kube.InformerTiming(
         clock=system.clock, rng=system.rng, backoff_s_max=RECONNECT_S_MAX
     )
-    cluster = kube.KubeCluster(connection, waiting=informer_timing)
+    cluster = kube.KubeCluster(connection, timing=informer_timing)
     store = KubernetesStore(cluster, config, pace=timing)
     start = await _wait_for_ordinals_start(store.ordinals_start, system)
     client = None

@@ -30,9 +30,9 @@ class NotLeaderError(Exception):
 class ManualOverrides:
     """Overrides that affect the whole workload raise NotLeaderError on a follower."""
 
-    def __init__(self, context: MemberContext, parts: ControllerComponents) -> None:
+    def __init__(self, context: MemberContext, components: ControllerComponents) -> None:
         self._context = context
-        self._components = parts
+        self._components = components
 
     async def replicas(self, replicas: int | None, *, is_forced: bool = False) -> None:
         """Override the desired count, within the bounds; None clears the override."""

@@ -40,7 +40,7 @@ class WorkloadClient(KubeScaleExecutor):
         cluster: KubeCluster,
         store: KubernetesStore,
         config: KubernetesStoreConfig,
-        calendar: WallClock,
+        wall_clock: WallClock,
     ) -> None:
         assert config.owner is not None, "the kind was checked"
         resource = config.owner.resource.plural
@@ -49,7 +49,7 @@ class WorkloadClient(KubeScaleExecutor):
         self._cluster = cluster
         self._store = store
         self._config = config
-        self._calendar = calendar
+        self._wall_clock = wall_clock
         self._scope = WatchScope(namespace=config.namespace)
         self._recorder: EventRecorder | None = None
 
@@ -90,7 +90,7 @@ class WorkloadClient(KubeScaleExecutor):
             is_warning=event.is_warning,
         )
         recorder = self._recorder or EventRecorder(
-            self._cluster, self._calendar, component=REPLICAS_COMPONENT
+            self._cluster, self._wall_clock, component=REPLICAS_COMPONENT
         )
         # After a failure, this recorder would update an event that was never stored, or has expired.
         self._recorder = None

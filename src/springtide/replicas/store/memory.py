@@ -176,9 +176,9 @@ class StoreContents(Protocol):
 class MemoryNotifier:
     """Emits deduplicated store events."""
 
-    def __init__(self, deliver: StoreEventHandler, looking: WatchedFolders) -> None:
+    def __init__(self, deliver: StoreEventHandler, watched: WatchedFolders) -> None:
         self._deliver = deliver
-        self._watched = looking
+        self._watched = watched
         self._wipes: int | None = None
         self._emitted: tuple[object, ...] = ()
         self._confirm_s = 0.0

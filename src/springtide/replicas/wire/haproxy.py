@@ -185,7 +185,6 @@ def read_server_ports(answer: str) -> list[int]:
 
 
 def read_goaway_safe(answer: str) -> bool:
-    """The configuration of 0.6.0 lacks the variable, so nothing is known of its clients."""
     return "value=<1>" in answer
 
 

@@ -25,8 +25,8 @@ _REVISION_LABEL: Final = "pod-template-hash"
 _LAST_RANKS: Final = 1 << 32
 """Added to the stored ID of a member that follows victims.
 
-Members up to 0.4.0 rank all pods by ID, and leave service if their own rank is above the count. This
-keeps the pods that replace them from pushing them out.
+Members without coordination rank all pods by ID, and leave service if their own rank is above the
+count. This keeps the pods that replace them from pushing them out.
 """
 _RUNNING: Final = "Running"
 _PENDING: Final = "Pending"

@@ -4,7 +4,7 @@
 result. `api_schema` has the body types for the OpenAPI document.
 """
 
-from springtide.wire.admission.patch import JsonPatch, Operation, add_environment, patch_resources
+from springtide.wire.admission.patch import JsonPatch, add_environment, patch_resources
 from springtide.wire.admission.response import FORBIDDEN, allow_response, deny_response
 from springtide.wire.admission.review import (
     MalformedReviewError,
@@ -20,7 +20,6 @@ __all__ = [
     "FORBIDDEN",
     "JsonPatch",
     "MalformedReviewError",
-    "Operation",
     "PodCreation",
     "PodReview",
     "PodUpdate",

@@ -10,24 +10,14 @@ from typing import Final
 
 import msgspec
 
-from springtide.wire.catalog.aws import AUTO_MODE_PREFIX, KARPENTER_PREFIX, AwsInstance
+from springtide.wire.catalog.aws import AwsInstance
 from springtide.wire.catalog.azure import AzureInstance
 from springtide.wire.catalog.data import AWS, AZURE, GCP, cloud_of, read_text
 from springtide.wire.catalog.gcp import GcpInstance, custom_type, gke_gpu, gke_gpu_names
-from springtide.wire.catalog.instance import (
-    AMD_GPU,
-    EFA,
-    GPU,
-    NEURON,
-    NEURON_CORE,
-    STORAGE,
-    TPU,
-    InstanceType,
-)
+from springtide.wire.catalog.instance import AMD_GPU, EFA, GPU, NEURON, STORAGE, TPU, InstanceType
 
 __all__ = [
     "AMD_GPU",
-    "AUTO_MODE_PREFIX",
     "AWS",
     "AZURE",
     "CLOUDS",
@@ -35,12 +25,9 @@ __all__ = [
     "EFA",
     "GCP",
     "GPU",
-    "KARPENTER_PREFIX",
     "NEURON",
-    "NEURON_CORE",
     "STORAGE",
     "TPU",
-    "TYPE_PREFIXES",
     "InstanceType",
     "allocatable_storage",
     "cloud_of",

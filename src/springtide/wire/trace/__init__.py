@@ -4,7 +4,6 @@
 whole file and gives the line, column and remedy.
 """
 
-from springtide.model.trace import TraceNode, TracePod
 from springtide.wire.trace.golden import (
     TraceArrival,
     TracePlacement,
@@ -16,9 +15,7 @@ from springtide.wire.trace.openb import read_nodes, read_pods
 
 __all__ = [
     "TraceArrival",
-    "TraceNode",
     "TracePlacement",
-    "TracePod",
     "read_arrivals",
     "read_nodes",
     "read_placements",

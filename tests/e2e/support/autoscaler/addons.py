@@ -77,6 +77,6 @@ def background_client(plane):
         connection = loop.run(kube.connect(options))
         timing = kube.InformerTiming(clock=MachineClock(), rng=SeededRng(0))
         try:
-            yield loop, kube.KubeCluster(connection, waiting=timing)
+            yield loop, kube.KubeCluster(connection, timing=timing)
         finally:
             loop.run(connection.__aexit__(None, None, None))

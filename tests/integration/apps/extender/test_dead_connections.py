@@ -44,7 +44,7 @@ async def test_all_watches_restart_only_if_the_lease_was_renewed_unseen(tmp_path
         async with (
             await connect(ConnectionOptions(kubeconfig=config)) as connection,
             running_extender(
-                KubeCluster(connection, waiting=timing),
+                KubeCluster(connection, timing=timing),
                 election=LeaderElectionConfig(namespace="ns", name="lease", identity="host"),
                 watchdog=LeaseWatchdog(connection, timing=timing, log=log),
             ) as extender,

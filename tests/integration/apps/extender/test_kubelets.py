@@ -63,7 +63,7 @@ class GpuCluster:
             self.api,
             new_scheduler(settings),
             settings=ExtenderSettings(),
-            times=ExtenderClocks(clock, wall_clock),
+            clocks=ExtenderClocks(clock, wall_clock),
             log=self.log,
         )
 

@@ -172,7 +172,7 @@ def test_watch_reconnects_after_a_silent_connection(tmp_path: Path) -> None:
             silence_s_max=DEAD_S,
         )
         async with connected(api, tmp_path) as connection:
-            cluster = KubeCluster(connection, waiting=timing)
+            cluster = KubeCluster(connection, timing=timing)
             task = asyncio.create_task(cluster.follow(TypedResource(PODS, raw), inbox.put))
             event_types = [type(await inbox.get()) for _ in range(3)]
             task.cancel()
@@ -267,7 +267,7 @@ def test_a_throttled_write_is_repeated(tmp_path: Path) -> None:
         api.scripted = [("/", ApiReply(status=429, retry_after="0"))] * 2
         async with connected(api, tmp_path) as connection:
             timing = InformerTiming(clock=MachineClock(), rng=FirstRng())
-            await KubeCluster(connection, waiting=timing).bind(pod_ref("t", "a"), "n1")
+            await KubeCluster(connection, timing=timing).bind(pod_ref("t", "a"), "n1")
         return [request.method for request in api.requests]
 
     assert asyncio.run(scenario()) == ["POST"] * 3

@@ -25,7 +25,7 @@ def live_fleet(
     clock = MachineClock()
     informer_timing = InformerTiming(clock=clock, rng=SeededRng(random_seed()), pause=asyncio.sleep)
     timing = NodeTiming(clock=clock, now=now, beat_s=beat_s, report_s=beat_s)
-    cluster = KubeCluster(connection, waiting=informer_timing)
+    cluster = KubeCluster(connection, timing=informer_timing)
     return NodeFleet(cluster, HttpKubeletClient(connection), nodes, timing=timing)
 
 

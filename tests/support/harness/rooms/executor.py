@@ -90,9 +90,9 @@ class VirtualExecutor:
                 RULES,
                 ActionRunner(self, clock=clock, timeout_s=10),
                 source,
-                applied=self._file,
-                pace=DriverIntervals(),
-                figures=ExecutorMetrics(CollectorRegistry(), "rooms"),
+                generation_file=self._file,
+                intervals=DriverIntervals(),
+                metrics=ExecutorMetrics(CollectorRegistry(), "rooms"),
                 log=self.log,
             )
             await driver.run()

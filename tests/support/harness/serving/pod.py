@@ -225,7 +225,7 @@ class ServerPod:
         )
         network = PodNetwork(workload, self)
         cluster = KubeCluster(
-            network, waiting=InformerTiming(clock=clock, rng=rng, backoff_s_max=RECONNECT_S_MAX)
+            network, timing=InformerTiming(clock=clock, rng=rng, backoff_s_max=RECONNECT_S_MAX)
         )
         timing = KubernetesStoreTiming(clock=clock, calendar=calendar, rng=rng)
         store = KubernetesStore(cluster, config, pace=timing)

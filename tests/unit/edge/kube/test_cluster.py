@@ -52,7 +52,7 @@ class Harness:
         self.api = KubeApi(ObjectStore())
         self.api.scripted = [("/", reply) for reply in replies]
         timing = InformerTiming(clock=LoopClock(), rng=FirstRng(), pause=asyncio.sleep)
-        self.cluster = KubeCluster(DirectTransport(self.api), waiting=timing)
+        self.cluster = KubeCluster(DirectTransport(self.api), timing=timing)
 
     def call(self, operation: Callable[[KubeCluster], Awaitable[Any]]) -> Any:
         """Run an operation on the cluster and return its result."""

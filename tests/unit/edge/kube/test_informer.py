@@ -121,7 +121,7 @@ def run_informer(
 
     async def main() -> None:
         timing = InformerTiming(clock=LoopClock(), rng=FirstRng(), pause=asyncio.sleep)
-        cluster = KubeCluster(DirectTransport(harness.api), waiting=timing)
+        cluster = KubeCluster(DirectTransport(harness.api), timing=timing)
         task = asyncio.create_task(cluster.follow(kind, harness.deliver, scope=scope))
         running = asyncio.ensure_future(scenario())
         await asyncio.wait([task, running], return_when=asyncio.FIRST_COMPLETED)

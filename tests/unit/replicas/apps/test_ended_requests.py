@@ -201,7 +201,7 @@ each_drain = pytest.mark.parametrize(("page_at", "keep_arriving"), DRAINS.values
 async def test_light_mode_says_once_that_requests_keep_arriving(page_at, keep_arriving):
     entry, log = application_from_flags([URL], [RUNNING], ""), MemberLog()
     sidecar = LightSidecar(
-        entry, client(page_at), None, stop=asyncio.Event(), calendar=MachineWallClock(), log=log
+        entry, client(page_at), None, stop=asyncio.Event(), wall_clock=MachineWallClock(), log=log
     )
     polling = asyncio.create_task(sidecar.follow_load())
 

@@ -38,7 +38,7 @@ class Rig:
             self.worker,
             client if sets_cost else None,
             stop=self.stop,
-            calendar=MachineWallClock(),
+            wall_clock=MachineWallClock(),
             log=self.log,
             **options,
         )

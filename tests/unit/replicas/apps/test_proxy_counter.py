@@ -55,7 +55,7 @@ class Rig:
             Mock(timeout_s=5),
             client if has_token else None,
             stop=asyncio.Event(),
-            calendar=MachineWallClock(),
+            wall_clock=MachineWallClock(),
             log=self.log,
             proxy=self.proxy,
         )

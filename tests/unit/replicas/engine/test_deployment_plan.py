@@ -271,16 +271,15 @@ def test_legacy_profile_keeps_its_ranks():
     assert not names_victims(replace(settings, knobs=LEGACY), has_ordinals=False)
 
 
-def test_members_with_ranks_keep_theirs_and_departing_members_come_last():
+def test_departing_members_come_last():
     new = Member(id=0, name="", started_ms=1, follows_victims=True)
     members = [
         replace(new, name="draining"),
         replace(new, name="named", is_target=True),
-        replace(new, name="old", follows_victims=False),
         Member(id=99, name="restarting"),
     ]
 
     numbered = number_members(members, {"draining", "named"})
 
     indexes = {member.name: member.index for member in numbered}
-    assert indexes == {"old": 1, "named": 2, "restarting": 3, "draining": 4}
+    assert indexes == {"named": 1, "restarting": 2, "draining": 3}

@@ -6,17 +6,14 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.replicas.engine.export import (
-    EXPECT,
-    EXPECT_OBSERVED,
     ExportedValues,
     ExportInput,
     ExportRules,
-    expect_name,
     exported_values,
 )
 from springtide.replicas.engine.gates import LabelPlan
 from springtide.replicas.engine.labels import LabelState
-from springtide.replicas.model.behavior import LEGACY, SAFE, ControllerMode
+from springtide.replicas.model.behavior import LEGACY
 from springtide.replicas.model.status import ScalingStatus
 
 ROUND = ScalingStatus(
@@ -72,11 +69,6 @@ def test_former_leader_stops_exporting_its_count_once_it_is_stale() -> None:
         14,
         None,
     ]
-
-
-def test_observe_mode_exports_under_another_metric_name() -> None:
-    assert expect_name(SAFE) == EXPECT
-    assert expect_name(replace(SAFE, mode=ControllerMode.OBSERVE)) == EXPECT_OBSERVED
 
 
 @pytest.mark.parametrize(

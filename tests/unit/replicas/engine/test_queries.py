@@ -4,7 +4,7 @@ import pytest
 
 from springtide.replicas.engine.metric_names import label_name, metric_name
 from springtide.replicas.engine.queries import QueryConfig, joint_query, value_query, with_defaults
-from springtide.replicas.engine.selectors import is_scoped, selectors
+from springtide.replicas.engine.selectors import selectors
 from springtide.replicas.model.policy import (
     Aggregation,
     AggregationOperator,
@@ -181,14 +181,6 @@ def test_added_matchers_override_defaults_and_excluded_labels_are_dropped() -> N
         ("service_namespace", "=", "N"),
         ("zone", "!=", "b"),
     ]
-
-
-def test_a_query_without_its_workload_is_not_scoped() -> None:
-    wide = LabelMatcher(label="hpa_target_name", value=".*", operator=MatchOperator.REGEX)
-
-    assert is_scoped(selectors(CHAT))
-    assert not is_scoped(selectors(CHAT, without=("hpa_target_name",)))
-    assert not is_scoped(selectors(CHAT, added=(wide,)))
 
 
 NAMES = {

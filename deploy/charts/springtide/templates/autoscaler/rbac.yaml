@@ -81,10 +81,6 @@
   {{- if eq .cloudProvider "placeholder" }}
   # For the placeholders that releases up to 0.5.0 have created here.
   - {apiGroups: [""], resources: [pods], verbs: [delete]}
-  {{- if and (regexMatch `^0\.[1-5]\.0\b` (toString $.Values.image.tag)) (not (hasPrefix .version $.Values.image.tag)) }}
-  # The pinned image is such a release.
-  - {apiGroups: [""], resources: [pods], verbs: [create]}
-  {{- end }}
   - {apiGroups: [""], resources: [events], verbs: [list]}
   {{- end }}
 {{- end }}

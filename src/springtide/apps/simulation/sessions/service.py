@@ -46,12 +46,12 @@ class RequestTime(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SimulationService:
-    def __init__(self, rules: SimulationContext, clock: Clock) -> None:
+    def __init__(self, context: SimulationContext, clock: Clock) -> None:
         """`clock` is used only for the time limit of estimates."""
-        self.context = rules
-        self.sessions = SessionStore(rules.bounds)
+        self.context = context
+        self.sessions = SessionStore(context.bounds)
         self._clock = clock
-        self._decoder = RequestDecoder(rules.bounds)
+        self._decoder = RequestDecoder(context.bounds)
 
     def filter(
         self, body: Buffer, *, keeps_dynamic: bool = False, live: LiveUsage | None = None

@@ -26,8 +26,7 @@ export async function fetchWhatIf({ manifest, ...query }) {
   try {
     const response = await fetch(url, manifest ? { method: "POST", body: manifest } : {});
     if (!response.ok) return { error: await response.text() };
-    const body = await response.json();
-    return manifest ? body : { plan: body, jobs: body.jobs };
+    return await response.json();
   } catch {
     return { error: "The server is unreachable. Check that springtide ui is running." };
   }

@@ -6,8 +6,13 @@ sorted as strings, not by number.
 
 from collections import Counter
 from collections.abc import Iterable
+from typing import Final
 
 from springtide.model.rejection import Rejection
+
+NO_NODES: Final = "no nodes available to schedule pods"
+EVENT_BYTES: Final = 1024
+_ELLIPSIS: Final = b" ..."
 
 
 def fit_error(
@@ -28,6 +33,13 @@ def fit_error(
     if postfilter_message:
         parts.append(postfilter_message)
     return " ".join(parts)
+
+
+def truncate_event(text: str) -> str:
+    encoded = text.encode()
+    if len(encoded) <= EVENT_BYTES:
+        return text
+    return (encoded[: EVENT_BYTES - len(_ELLIPSIS)] + _ELLIPSIS).decode(errors="ignore")
 
 
 def _histogram(rejections: Iterable[tuple[Rejection, int]]) -> str:

@@ -34,8 +34,6 @@ from springtide.model.columns import Int64, Rows
 from springtide.model.ledger import Ledger
 from springtide.model.storage import StorageObjects
 
-EXTENDER_SCALE: Final = 10
-"""Extenders score from 0 to 10."""
 NEEDS_PRE_SCORE: Final = frozenset({"TaintToleration", "PodTopologySpread", "InterPodAffinity"})
 """Plugins that fail if their PreScore did not run."""
 

@@ -28,7 +28,7 @@ from springtide.runtime.service import AsyncCallback, Listeners, Service, serve
 
 class AdapterClocks(msgspec.Struct, frozen=True):
     clock: Clock
-    calendar: WallClock
+    wall_clock: WallClock
 
 
 class AdapterServer:
@@ -38,7 +38,7 @@ class AdapterServer:
         prometheus: PrometheusClient,
         *,
         settings: AdapterSettings,
-        times: AdapterClocks,
+        clocks: AdapterClocks,
         log: Log,
         upstream: UpstreamClient | None = None,
     ) -> None:
@@ -46,7 +46,7 @@ class AdapterServer:
         self._log = log
         self.registry = CollectorRegistry()
         metrics = AdapterMetrics(self.registry)
-        clock, wall_clock = times.clock, times.calendar
+        clock, wall_clock = clocks.clock, clocks.wall_clock
         self.samples = SampleCache(
             prometheus,
             [served.metric for served in settings.served],

@@ -151,24 +151,24 @@ class ExecutorDriver:
     def __init__(
         self,
         rules: ExecutionRules,
-        performing: ActionRunner,
-        wishes: DesiredStateSource,
+        runner: ActionRunner,
+        source: DesiredStateSource,
         *,
-        applied: GenerationFile,
-        pace: DriverIntervals,
-        figures: ExecutorMetrics,
+        generation_file: GenerationFile,
+        intervals: DriverIntervals,
+        metrics: ExecutorMetrics,
         log: Log,
     ) -> None:
         self._rules = rules
-        self._runner = performing
-        self._source = wishes
-        self._generation_file = applied
-        self._intervals = pace
-        self._metrics = figures
+        self._runner = runner
+        self._source = source
+        self._generation_file = generation_file
+        self._intervals = intervals
+        self._metrics = metrics
         self._log = log
         self._stop = asyncio.Event()
         self._last_rejection = ""
-        saved = applied.load()
+        saved = generation_file.load()
         self.state = ExecutorState(generation=saved.generation, last_count=saved.replicas)
         self.history: deque[ActionRecord] = deque(maxlen=HISTORY_MAX)
         self.observation_error = "nothing has been observed yet"

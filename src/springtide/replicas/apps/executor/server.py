@@ -139,9 +139,9 @@ class ExecutorServer:
             settings.rules,
             ActionRunner(executor, clock=clock, timeout_s=settings.timeout_s),
             wishes,
-            applied=applied,
-            pace=settings.intervals,
-            figures=ExecutorMetrics(registry, settings.workload),
+            generation_file=applied,
+            intervals=settings.intervals,
+            metrics=ExecutorMetrics(registry, settings.workload),
             log=log,
         )
         self.handlers = ExecutorHandlers(

@@ -129,7 +129,7 @@ class GuardServer:
         prometheus: PrometheusClient,
         *,
         settings: GuardSettings,
-        times: AdapterClocks,
+        clocks: AdapterClocks,
         log: Log,
         renewal_s: float = RENEWAL_S,
     ) -> None:
@@ -137,12 +137,12 @@ class GuardServer:
         self._log = log
         self._certificate_reload_s = renewal_s
         self.registry = CollectorRegistry()
-        clock = times.clock
+        clock = clocks.clock
         self._samples = SampleCache(
             prometheus,
             [settings.index.metric],
             clock=clock,
-            wall_clock=times.calendar,
+            wall_clock=clocks.wall_clock,
             metrics=AdapterMetrics(self.registry),
             log=log,
         )

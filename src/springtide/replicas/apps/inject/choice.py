@@ -71,12 +71,7 @@ def _likely(charts: list[Chart], request: InjectRequest, *, has_others: bool) ->
     if request.server:
         found = [chart for chart in charts if recognized_servers(chart, request.server)]
     else:
-        # NIM counts last, so that a command that was written for 0.5.0 chooses the same workload.
-        found = [
-            chart
-            for chart in charts
-            if chart.autoscalers or any(s.name != "nim" for s in recognized_servers(chart))
-        ] or [*filter(recognized_servers, charts)]
+        found = [chart for chart in charts if chart.autoscalers or recognized_servers(chart)]
     # Beside a server that spans nodes, the only Deployment is its router.
     return found or ([] if has_others else charts)
 

@@ -102,8 +102,8 @@ def alerts(scope: AlertScope) -> tuple[Alert, ...]:
 
 def _no_target_alert(scope: AlertScope) -> Alert:
     could_serve = scope.member_selector("hpa_could_serve")
-    # A starting member is Target before it serves. One of an earlier release lacks the first gauge.
-    targets = f"{scope.member_selector('hpa_scaling_target')} == 1 unless on ({WORKLOAD_LABELS}, instance) {could_serve} == 0"
+    # A starting member is Target before it serves.
+    targets = f"{scope.member_selector('hpa_scaling_target')} == 1 and on ({WORKLOAD_LABELS}, instance) {could_serve} == 1"
     return Alert(
         name="SpringtideReplicasNoTarget",
         expression=f"{_count_pods(f'{could_serve} == 1')} unless on ({WORKLOAD_LABELS}) ({targets})",

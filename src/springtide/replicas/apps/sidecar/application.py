@@ -60,13 +60,13 @@ class ApplicationClient:
     def __init__(
         self,
         entry: ApplicationEntry,
-        calling: CallbackClient,
+        client: CallbackClient,
         *,
         log: Log,
         proxy: ProxySocket | None = None,
     ) -> None:
         self._entry = entry
-        self._client = calling
+        self._client = client
         self._log = log
         self._events: list[MemberEvent] = []
         self._state: list[MemberEvent] = []
@@ -75,15 +75,15 @@ class ApplicationClient:
         self._wakeup = asyncio.Event()
         self.requests: RequestCounter | None = None
         if proxy is not None:
-            self.requests = ProxyCounter(proxy, entry.requests, calling, log=log)
+            self.requests = ProxyCounter(proxy, entry.requests, client, log=log)
         elif entry.requests is not None:
-            self.requests = RequestCounter(entry.requests, calling)
+            self.requests = RequestCounter(entry.requests, client)
         self._gauges_check = BackgroundCheck(self._has_gauges, meanwhile=False)
         self.drain: ApplicationDrain | None = None
         if entry.drain:
-            checks = self.requests or _StatefulChecks(entry, calling)
+            checks = self.requests or _StatefulChecks(entry, client)
             self.drain = ApplicationDrain(
-                entry.drain, calling, checks, setting="application.drain", log=log
+                entry.drain, client, checks, setting="application.drain", log=log
             )
 
     def register(self, controller: ReplicaController, *, timeout_s: float) -> None:

@@ -49,7 +49,7 @@ class LightSidecar(Collector):
         pod: PodClient | None,
         *,
         stop: asyncio.Event,
-        calendar: WallClock,
+        wall_clock: WallClock,
         log: Log,
         drain_timeout_s: float | None = None,
         proxy: ProxySocket | None = None,
@@ -76,7 +76,7 @@ class LightSidecar(Collector):
         )
         self._marker = None
         if pod is not None:
-            self._marker = PodMarker(pod, self._requests, calendar=calendar, log=log)
+            self._marker = PodMarker(pod, self._requests, wall_clock=wall_clock, log=log)
         self._hook: PreStopHook = PreStopHook(
             None,
             self._read_pod,

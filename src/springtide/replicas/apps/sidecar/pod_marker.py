@@ -35,11 +35,11 @@ DRAINED_MARK_S_MAX: Final = 2.0
 
 class PodMarker:
     def __init__(
-        self, pod: PodClient, requests: RequestCounter | None, *, calendar: WallClock, log: Log
+        self, pod: PodClient, requests: RequestCounter | None, *, wall_clock: WallClock, log: Log
     ) -> None:
         self._pod = pod
         self._requests = requests
-        self._calendar = calendar
+        self._wall_clock = wall_clock
         self._log = log
         self._was_ready = False
         self._has_failed = False
@@ -78,7 +78,7 @@ class PodMarker:
                 continue
             mark = None
             if count is not None:
-                mark = encode_work_left(WorkLeft(count, self._calendar.unix_s()))
+                mark = encode_work_left(WorkLeft(count, self._wall_clock.unix_s()))
             try:
                 await self._pod.annotate(WORK_LEFT, mark)
                 marked, failures = count, 0
@@ -98,7 +98,9 @@ class PodMarker:
                     return
                 self._is_drained = True
                 try:
-                    await self._pod.annotate(DRAINED_AT, encode_drained_at(self._calendar.unix_s()))
+                    await self._pod.annotate(
+                        DRAINED_AT, encode_drained_at(self._wall_clock.unix_s())
+                    )
                 except ClusterError as error:
                     self._log_once(error)
 

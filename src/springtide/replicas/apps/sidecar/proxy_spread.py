@@ -34,9 +34,9 @@ SERVING_WORKERS_MAX: Final = WORKERS_MAX - 2
 class ProxySpread:
     """It holds `lock` during a reload."""
 
-    def __init__(self, socket: ProxySocket, calendar: WallClock) -> None:
+    def __init__(self, socket: ProxySocket, wall_clock: WallClock) -> None:
         self._socket = socket
-        self._calendar = calendar
+        self._wall_clock = wall_clock
         self._last = ProxyWorker(pid=0)
         self._http1_s = -math.inf
         self._needs_reload = False
@@ -71,7 +71,7 @@ class ProxySpread:
             self._round.cancel()
 
     async def _reload_at_next_round(self) -> None:
-        await asyncio.sleep(ROUND_S - self._calendar.unix_s() % ROUND_S)
+        await asyncio.sleep(ROUND_S - self._wall_clock.unix_s() % ROUND_S)
         # The next reading reports a proxy that fails.
         with suppress(ProxyError):
             if not self._needs_reload or not await self._socket.is_goaway_safe():

@@ -24,15 +24,15 @@ class SidecarServer:
         self,
         controller: ReplicaController,
         application: ApplicationClient,
-        surface: SidecarHandlers,
+        handlers: SidecarHandlers,
         *,
         grace_s: float | None,
         log: Log,
     ) -> None:
         self._controller = controller
         self._application = application
-        self._handlers = surface
-        self._hook = surface.hook
+        self._handlers = handlers
+        self._hook = handlers.hook
         self._grace_s = grace_s
         self._log = log
 

@@ -223,13 +223,11 @@ def _in_removal_order(view: DeploymentView, pods: Iterable[DeploymentPod]) -> li
             -pod.index,
         )
 
-    if view.has_ranks:
-        return sorted(pods, key=lambda pod: -pod.index)
     return sorted(pods, key=importance)
 
 
 def _has_failed(view: DeploymentView, pod: DeploymentPod) -> bool:
-    if pod.name not in view.failing or view.has_ranks:
+    if pod.name not in view.failing:
         return False
     patience_ms = OUTAGE_MS if _is_outage(view) else SHORTAGE_MS
     return view.shortage_ms >= patience_ms

@@ -25,7 +25,6 @@ class DeploymentView(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     - `is_stalled`: no pod has come closer to being ready for as long as that may take.
     - `is_stale`: the store is unavailable, so the pods may have changed.
     - `is_frozen`: a lower count has cut off a pod's work.
-    - `has_ranks`: some members drain from the highest index, whoever is named, as 0.4.0 does.
     """
 
     pods: tuple[DeploymentPod, ...]
@@ -38,7 +37,6 @@ class DeploymentView(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     is_stalled: bool = False
     is_stale: bool = False
     is_frozen: bool = False
-    has_ranks: bool = False
 
     @property
     def is_updating(self) -> bool:
@@ -47,7 +45,7 @@ class DeploymentView(msgspec.Struct, frozen=True, kw_only=True, tag=True):
     @property
     def waits_for_update(self) -> bool:
         """Whether the ReplicaSets may change before an HPA acts, so no deletion can be foreseen."""
-        return self.is_updating and (self.has_ranks or not self.is_stalled)
+        return self.is_updating and not self.is_stalled
 
 
 class DeploymentMemory:

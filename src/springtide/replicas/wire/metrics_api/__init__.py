@@ -17,8 +17,6 @@ from springtide.replicas.wire.metrics_api.discovery import (
 )
 from springtide.replicas.wire.metrics_api.status import Status, status
 from springtide.replicas.wire.metrics_api.values import (
-    CUSTOM,
-    EXTERNAL,
     ExternalMetricValueList,
     MetricValueList,
     Subject,
@@ -30,8 +28,6 @@ from springtide.replicas.wire.metrics_api.values import (
 
 __all__ = [
     "AGGREGATED_TYPE",
-    "CUSTOM",
-    "EXTERNAL",
     "ExternalMetricValueList",
     "MetricResource",
     "MetricValueList",

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.support.builders.charts import autoscaler, mounting, obj, server, service, workload
+from tests.support.builders.charts import mounting, obj, server, service, workload
 
 TGI = "huggingface/text-generation-inference:3.0.1"
 GOOGLE_TGI = "huggingface-text-generation-inference-cu124.2-4.ubuntu2204.py311"
@@ -136,16 +136,6 @@ def test_metrics_are_turned_on_once(inject, name, command, fields):
 
     assert fields.items() <= output.pod["containers"][0].items()
     assert (inject(output.text, f"--server {name}").text, output.warnings) == (output.text, "")
-
-
-def test_nim_does_not_make_an_autoscaled_worker_ambiguous(inject):
-    objects = [
-        workload(server(image="worker")),
-        autoscaler(),
-        workload(server(image=NIM), name="n"),
-    ]
-
-    assert "to deployment/chat," in inject(objects, "--metrics-url http://[::1]/m --gauge a").errors
 
 
 def test_nim_of_an_unknown_model_is_named(inject):

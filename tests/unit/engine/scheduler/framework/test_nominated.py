@@ -1,9 +1,9 @@
 """Nodes are filtered with and without their nominated pods."""
 
-from springtide.engine.scheduler.attempt import AttemptOutcome
 from springtide.model.node import HOSTNAME_LABEL, Node
 from tests.support.builders.records import affinity_to, anti_affinity_to, node
 from tests.support.harness.scheduling_attempt import attempt_context, pod, run_attempt
+from tools.replay.attempt import AttemptOutcome
 
 
 def named(name: str) -> Node:

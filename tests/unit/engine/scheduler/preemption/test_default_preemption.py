@@ -7,10 +7,10 @@ import pytest
 
 from springtide.base.selectors import LabelSelector, LabelSelectorRequirement, label_selector
 from springtide.base.taints import Taint
-from springtide.engine.scheduler.attempt import AttemptContext, PostFilterCode, SchedulingAttempt
 from springtide.engine.scheduler.framework.framework import FrameworkConfig
 from springtide.engine.scheduler.framework.nominated import FilterRunner
 from springtide.engine.scheduler.framework.pod_info import build_pod_info
+from springtide.engine.scheduler.post_filter import PostFilterCode
 from springtide.engine.scheduler.preemption import PreemptionResult, preempt
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.node import HOSTNAME_LABEL, Node
@@ -18,6 +18,7 @@ from springtide.model.plugin_arguments import DefaultPreemptionArgs
 from springtide.model.pod import Pod
 from tests.support.builders.records import anti_affinity_to, node, spread
 from tests.support.harness.scheduling_attempt import attempt_context, pod, run_attempt
+from tools.replay.attempt import AttemptContext, SchedulingAttempt
 
 NO_HELP = "Preemption is not helpful for scheduling"
 NO_VICTIMS = "No preemption victims found for incoming pod"

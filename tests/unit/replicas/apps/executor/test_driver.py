@@ -88,9 +88,9 @@ class Harness:
             ExecutionRules(most=9, by_number=not isinstance(executor, IndexExecutor)),
             ActionRunner(executor, clock=LoopClock(), timeout_s=1.0),
             source,
-            applied=GenerationFile(directory),
-            pace=DriverIntervals(interval_s=5.0, look_s=1.0),
-            figures=ExecutorMetrics(self.registry, "chat"),
+            generation_file=GenerationFile(directory),
+            intervals=DriverIntervals(interval_s=5.0, look_s=1.0),
+            metrics=ExecutorMetrics(self.registry, "chat"),
             log=self.log,
         )
 

@@ -46,7 +46,7 @@ class FakeNamespace:
         clock = LoopClock()
         return KubernetesStore(
             KubeCluster(
-                DirectTransport(self.api), waiting=InformerTiming(clock=clock, rng=SeededRng(1))
+                DirectTransport(self.api), timing=InformerTiming(clock=clock, rng=SeededRng(1))
             ),
             replace(CONFIG, pod=pod, **overrides),
             pace=KubernetesStoreTiming(clock=clock, calendar=MachineWallClock(), rng=SeededRng(1)),

@@ -135,7 +135,7 @@ class RacingCluster(KubeCluster):
     def __init__(self, namespace: FakeNamespace, rival: KubernetesStore) -> None:
         super().__init__(
             DirectTransport(namespace.api),
-            waiting=InformerTiming(clock=LoopClock(), rng=SeededRng(1)),
+            timing=InformerTiming(clock=LoopClock(), rng=SeededRng(1)),
         )
         self._namespace = namespace
         self._rival: KubernetesStore | None = rival

@@ -22,7 +22,7 @@ TARGET = ObjectRef(resource=CONFIG_MAPS, namespace="t", name="chat-hpa-values")
 
 def values_map() -> ValuesMap:
     timing = InformerTiming(clock=LoopClock(), rng=SeededRng(1))
-    return ValuesMap(KubeCluster(DirectTransport(KubeApi(ObjectStore())), waiting=timing), TARGET)
+    return ValuesMap(KubeCluster(DirectTransport(KubeApi(ObjectStore())), timing=timing), TARGET)
 
 
 @pytest.mark.exhaustive

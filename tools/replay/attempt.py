@@ -1,22 +1,16 @@
 """One scheduling attempt, from PreFilter to the FailedScheduling message.
 
-Covers everything but the choice among feasible nodes. Results stay in arrays; each distinct reason
-is formatted once, on demand.
+It puts the engine's parts together as kube-scheduler does, so that the replay and the tests can
+compare the two. It covers everything but the choice among feasible nodes.
 """
 
 from collections.abc import Sequence
 from enum import StrEnum
-from typing import Final
 
 import msgspec
 import numpy as np
 
-from springtide.engine.scheduler.attempt.post_filter import (
-    PostFilterResult,
-    deallocation_message,
-    run_post_filters,
-)
-from springtide.engine.scheduler.framework.fit_error import fit_error
+from springtide.engine.scheduler.framework.fit_error import NO_NODES, fit_error
 from springtide.engine.scheduler.framework.framework import (
     PASSES,
     FilterResults,
@@ -29,15 +23,16 @@ from springtide.engine.scheduler.framework.nominated import (
     NominatedPods,
 )
 from springtide.engine.scheduler.framework.pod_info import PodInfo
+from springtide.engine.scheduler.post_filter import (
+    PostFilterResult,
+    deallocation_message,
+    run_post_filters,
+)
 from springtide.engine.scheduler.preemption import EvictablePods, PodsByNode
 from springtide.model.columns import Rows
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
-
-NO_NODES: Final = "no nodes available to schedule pods"
-EVENT_BYTES: Final = 1024
-_ELLIPSIS: Final = b" ..."
 
 
 class AttemptOutcome(StrEnum):
@@ -161,13 +156,6 @@ def try_schedule(
 def resolvable_rows(results: FilterResults) -> Rows:
     """Return the rejected rows on which preemption might help."""
     return np.flatnonzero((results.rule != PASSES) & ~results.unresolvable)
-
-
-def truncate_event(text: str) -> str:
-    encoded = text.encode()
-    if len(encoded) <= EVENT_BYTES:
-        return text
-    return (encoded[: EVENT_BYTES - len(_ELLIPSIS)] + _ELLIPSIS).decode(errors="ignore")
 
 
 def _outcome(

@@ -5,20 +5,17 @@ from msgspec.structs import replace
 
 from springtide.base.selectors import NodeSelectorRequirement, NodeSelectorTerm
 from springtide.base.taints import Taint
-from springtide.engine.scheduler.attempt import (
-    AttemptContext,
-    AttemptOutcome,
-    PostFilterCode,
-    diagnose,
-    truncate_event,
-)
+from springtide.engine.scheduler.framework.fit_error import truncate_event
 from springtide.engine.scheduler.framework.framework import FrameworkConfig
+from springtide.engine.scheduler.post_filter import PostFilterCode
 from springtide.model.node import HOSTNAME_LABEL, Node
 from springtide.model.pod import Pod
 from springtide.model.storage import StorageObjects
 from springtide.model.volumes import ClaimVolume
 from tests.support.builders.records import node, spread
 from tests.support.harness.scheduling_attempt import attempt_context, pod, run_attempt
+from tools.replay.attempt import AttemptContext, AttemptOutcome
+from tools.replay.diagnosis import diagnose
 
 TAINTED = "node(s) had untolerated taint(s)"
 NO_HELP = "Preemption is not helpful for scheduling"

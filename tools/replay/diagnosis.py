@@ -4,9 +4,9 @@ from typing import Final
 
 import msgspec
 
-from springtide.engine.scheduler.attempt.attempt import SchedulingAttempt
-from springtide.engine.scheduler.attempt.post_filter import PostFilterResult
+from springtide.engine.scheduler.post_filter import PostFilterResult
 from springtide.model.rejection import Rejection
+from tools.replay.attempt import SchedulingAttempt
 
 SAMPLES_MAX: Final = 3
 
