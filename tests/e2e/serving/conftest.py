@@ -1,10 +1,29 @@
-"""Adds the workload's state to the report of a failed test."""
+"""Fixtures on each module's `cluster`, and the workload's state in the report of a failed test."""
 
+import socket
 from collections.abc import Generator
 
 import pytest
 
+from tests.e2e.support.kubelet.configuration import NODE_IP
 from tests.e2e.support.serving.diagnosis import diagnosis
+from tests.e2e.support.serving.workload import WAIT_S, serving_workload
+
+
+@pytest.fixture
+def workload(cluster):
+    with serving_workload(cluster, "Deployment") as created:
+        yield created
+
+
+@pytest.fixture
+def queue(cluster):
+    async def listen():
+        return socket.create_server((NODE_IP, 0))
+
+    with cluster.node_loop.run(listen()) as listener:
+        listener.settimeout(WAIT_S)
+        yield listener
 
 
 @pytest.hookimpl(wrapper=True)

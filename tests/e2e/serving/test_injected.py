@@ -2,13 +2,11 @@
 
 import inspect
 import select
-import socket
 import sys
 from functools import partial
 
 import pytest
 
-from tests.e2e.support.kubelet.configuration import NODE_IP
 from tests.e2e.support.serving import manifests, worker
 from tests.e2e.support.serving.cluster import serving_cluster, skip_reason
 from tests.e2e.support.serving.injected import (
@@ -21,7 +19,7 @@ from tests.e2e.support.serving.injected import (
 )
 from tests.e2e.support.serving.manifests import CLIENTS_FOR_PODS, SERVER, Protection
 from tests.e2e.support.serving.servers import HAPROXY, STATS_PORT
-from tests.e2e.support.serving.workload import WAIT_S, serving_workload
+from tests.e2e.support.serving.workload import WAIT_S
 from tests.support.harness.polling import consistently, eventually
 
 pytestmark = [pytest.mark.linux, pytest.mark.soak, pytest.mark.timeout(600)]
@@ -36,22 +34,6 @@ def cluster(tmp_path_factory):
         pytest.skip(reason)
     with serving_cluster(HAPROXY, tmp_path_factory.mktemp("inject"), has_keda=True) as running:
         yield running
-
-
-@pytest.fixture
-def workload(cluster):
-    with serving_workload(cluster, "Deployment") as created:
-        yield created
-
-
-@pytest.fixture
-def queue(cluster):
-    async def listen():
-        return socket.create_server((NODE_IP, 0))
-
-    with cluster.node_loop.run(listen()) as listener:
-        listener.settimeout(WAIT_S)
-        yield listener
 
 
 def start(workload, options, **server):

@@ -32,12 +32,6 @@ def cluster(tmp_path_factory):
         yield running
 
 
-@pytest.fixture
-def workload(cluster):
-    with serving_workload(cluster, "Deployment") as created:
-        yield created
-
-
 def chart(workload, **server):
     body = plain(workload, 1)
     body["spec"]["template"]["spec"]["containers"][0] |= server

@@ -22,7 +22,7 @@ from tests.e2e.support.serving.injected import PROXY, QUICK_HPA, full_mode, inst
 from tests.e2e.support.serving.manifests import SERVER
 from tests.e2e.support.serving.pooled import FOREVER_S, pooled
 from tests.e2e.support.serving.servers import HAPROXY
-from tests.e2e.support.serving.workload import WAIT_S, serving_workload
+from tests.e2e.support.serving.workload import WAIT_S
 from tests.support.harness.polling import eventually
 
 pytestmark = [pytest.mark.linux, pytest.mark.timeout(600)]
@@ -41,12 +41,6 @@ def cluster(tmp_path_factory):
         pytest.skip(reason)
     with serving_cluster(HAPROXY, tmp_path_factory.mktemp("proxy")) as running:
         yield running
-
-
-@pytest.fixture
-def workload(cluster):
-    with serving_workload(cluster, "Deployment") as created:
-        yield created
 
 
 @pytest.fixture(params=[HTTP, GRPC], ids=["http", "grpc"])

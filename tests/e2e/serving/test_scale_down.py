@@ -13,7 +13,6 @@ from tests.e2e.support.replicas.autoscaling import EXPECTED, HPAS, metric_value
 from tests.e2e.support.serving.cluster import serving_cluster, skip_reason
 from tests.e2e.support.serving.manifests import CLIENTS_FOR_PODS, SERVER
 from tests.e2e.support.serving.servers import HAPROXY
-from tests.e2e.support.serving.workload import serving_workload
 from tests.support.harness.polling import eventually
 
 pytestmark = [pytest.mark.linux, pytest.mark.timeout(1500)]
@@ -29,12 +28,6 @@ def cluster(tmp_path_factory):
         pytest.skip(reason)
     with serving_cluster(HAPROXY, tmp_path_factory.mktemp("scale-down")) as running:
         yield running
-
-
-@pytest.fixture
-def workload(cluster):
-    with serving_workload(cluster, "Deployment") as created:
-        yield created
 
 
 def start(workload, timers, server, **pod):

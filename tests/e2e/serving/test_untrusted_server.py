@@ -3,20 +3,18 @@
 import inspect
 import json
 import select
-import socket
 import sys
 
 import pytest
 
 from springtide.replicas.wire.sidecar_api import ADMIN_SOCKET
-from tests.e2e.support.kubelet.configuration import NODE_IP
 from tests.e2e.support.replicas.stack_manifests import ADMIN_PORT, METRICS_PORT
 from tests.e2e.support.serving import manifests, worker
 from tests.e2e.support.serving.cluster import serving_cluster, skip_reason
 from tests.e2e.support.serving.injected import install, plain, server_options
 from tests.e2e.support.serving.manifests import SERVER, SPRINGTIDE
 from tests.e2e.support.serving.servers import HAPROXY, STATS_PORT
-from tests.e2e.support.serving.workload import WAIT_S, serving_workload
+from tests.e2e.support.serving.workload import WAIT_S
 from tests.support.harness.polling import consistently, eventually
 
 pytestmark = [pytest.mark.linux, pytest.mark.timeout(600)]
@@ -50,22 +48,6 @@ def cluster(tmp_path_factory):
     folder = tmp_path_factory.mktemp("untrusted")
     with serving_cluster(HAPROXY, folder, has_prometheus=False) as running:
         yield running
-
-
-@pytest.fixture
-def workload(cluster):
-    with serving_workload(cluster, "Deployment") as created:
-        yield created
-
-
-@pytest.fixture
-def queue(cluster):
-    async def listen():
-        return socket.create_server((NODE_IP, 0))
-
-    with cluster.node_loop.run(listen()) as listener:
-        listener.settimeout(WAIT_S)
-        yield listener
 
 
 def start(workload, options, **server):

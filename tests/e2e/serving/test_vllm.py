@@ -44,12 +44,6 @@ def cluster(tmp_path_factory):
 
 
 @pytest.fixture
-def workload(cluster):
-    with serving_workload(cluster, "Deployment") as created:
-        yield created
-
-
-@pytest.fixture
 def control(cluster):
     """vLLM's own drain, without Springtide."""
     with serving_workload(cluster, "Deployment") as created:

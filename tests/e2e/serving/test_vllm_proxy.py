@@ -48,12 +48,6 @@ def cluster(tmp_path_factory):
         yield running
 
 
-@pytest.fixture
-def workload(cluster):
-    with serving_workload(cluster, "Deployment") as created:
-        yield created
-
-
 def chart(workload, body, replicas):
     body["spec"]["replicas"] = replicas
     return [manifests.service(workload.name), body]
