@@ -118,9 +118,9 @@ class AsyncClient:
 class AsyncSession:
     """A hypothetical cluster, valid within the block that opened it."""
 
-    def __init__(self, client: AsyncClient, state: ClientSessionState) -> None:
+    def __init__(self, client: AsyncClient, held: ClientSessionState) -> None:
         self._client = client
-        self._state = state
+        self._state = held
 
     @property
     def id(self) -> str:

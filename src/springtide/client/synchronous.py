@@ -114,9 +114,9 @@ class Client:
 class Session:
     """A hypothetical cluster, valid within the block that opened it."""
 
-    def __init__(self, client: Client, state: ClientSessionState) -> None:
+    def __init__(self, client: Client, held: ClientSessionState) -> None:
         self._client = client
-        self._state = state
+        self._state = held
 
     @property
     def id(self) -> str:

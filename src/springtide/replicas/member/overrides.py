@@ -30,9 +30,9 @@ class NotLeaderError(Exception):
 class ManualOverrides:
     """Overrides that affect the whole workload raise NotLeaderError on a follower."""
 
-    def __init__(self, context: MemberContext, components: ControllerComponents) -> None:
+    def __init__(self, context: MemberContext, parts: ControllerComponents) -> None:
         self._context = context
-        self._components = components
+        self._components = parts
 
     async def replicas(self, replicas: int | None, *, is_forced: bool = False) -> None:
         """Override the desired count, within the bounds; None clears the override."""
