@@ -34,7 +34,8 @@ SHARED = {
     "Pending pods": ("plan", "--namespace --server-dry-run"),
     "Scale-up": (
         "plan",
-        "--expander --enforce-node-group-min-size --balancing-ignore-label --extender-strict-tls",
+        """--expander --enforce-node-group-min-size --balance-similar-node-groups
+        --balancing-ignore-label --extender-strict-tls""",
     ),
     "Limits": ("plan", "--cores-total --memory-total --gpu-total --optimize-timeout"),
     "Scale-down": (
