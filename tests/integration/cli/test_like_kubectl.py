@@ -64,7 +64,7 @@ def test_input_that_suffices_leaves_the_cluster_alone(arguments, server):
 @pytest.mark.parametrize(
     ("piped", "arguments"),
     [
-        ("", ["-f", "-"]),
+        ("", []),
         ('{"apiVersion": "v1", "kind": "List", "items": []}', []),
         (json.dumps(stored_pod("train")), ["default/train"]),
     ],
@@ -76,7 +76,7 @@ def test_a_pipe_from_kubectl_is_never_replaced_by_the_cluster(
     (tmp_path / "pipe").write_text(piped)
     with (tmp_path / "pipe").open() as pipe:
         monkeypatch.setattr(sys, "stdin", pipe)
-        code = run(["why", *arguments])
+        code = run(["why", "-f", "-", *arguments])
 
     assert code != 0
     assert server.requests == []
