@@ -4,6 +4,7 @@
 """
 
 from collections.abc import Container, Mapping
+from functools import cached_property
 from typing import Final, TypeAlias
 
 import msgspec
@@ -165,7 +166,7 @@ class ClaimTemplate(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.namespace}/{self.name}"
 
 
-class DraObjects(msgspec.Struct, frozen=True, kw_only=True):
+class DraObjects(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """All DRA objects in input order; claims and templates are keyed `namespace/name`."""
 
     claims: Mapping[str, ResourceClaim] = {}
@@ -177,3 +178,11 @@ class DraObjects(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_empty(self) -> bool:
         return not (self.claims or self.templates or self.classes or self.slices)
+
+    @cached_property
+    def largest_slices(self) -> Mapping[str, int]:
+        """Return how many devices each driver's largest ResourceSlice has, and at least 1."""
+        sizes: dict[str, int] = {}
+        for item in self.slices.values():
+            sizes[item.driver] = max(sizes.get(item.driver, 1), len(item.devices))
+        return sizes

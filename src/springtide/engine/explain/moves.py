@@ -23,10 +23,11 @@ from springtide.engine.scaledown.drainability import DrainRules
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.removal import destination_rows
 from springtide.engine.scaledown.rescheduler import as_pending
-from springtide.engine.scheduler.dra.pod_claims import NO_CLAIMS, ResolvedClaims
+from springtide.engine.scheduler.dra.pod_claims import ResolvedClaims
 from springtide.engine.scheduler.framework.node_resources_fit import NodeResourcesFit
 from springtide.model.accelerators import accelerator_family
 from springtide.model.columns import Bool, Int64, Rows
+from springtide.model.device_requests import class_resource, may_count_devices
 from springtide.model.ledger import Holding, Ledger
 from springtide.model.node_group import is_multi_host_tpu
 from springtide.model.node_protection import DO_NOT_DISRUPT
@@ -64,8 +65,9 @@ def device_resource(pod_class: PodClass) -> str:
     if pod_class.device_requests:
         return pod_class.device_requests[0].family
     plain = (name for name, amount in pod_class.amounts if amount and accelerator_family(name))
-    claimed = (name for name, _ in (pod_class.info.resolved_claims or NO_CLAIMS).amounts)
-    return next(chain(plain, claimed), "")
+    counted = (devices for devices in pod_class.claimed_devices if not devices.is_estimate)
+    claimed = (class_resource(devices.device_class) for devices in counted)
+    return next(chain(plain, filter(may_count_devices, claimed)), "")
 
 
 class MoveSearch:

@@ -13,7 +13,7 @@ import numpy as np
 from springtide.base.resource_names import CPU, IMPLICIT_PREFIX, MEMORY
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
-from springtide.engine.scheduler.dra.pod_claims import ResolvedClaims, resolve_claims
+from springtide.engine.scheduler.dra.pod_claims import ClaimedDevices, pod_devices
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import DRIVER_RESOURCES
 from springtide.model.columns import Int64, Rows
@@ -42,22 +42,25 @@ if TYPE_CHECKING:
 
 def pod_amounts(pod: Pod, objects: DraObjects | None) -> Mapping[str, int]:
     """Return a pod's requests, with the accelerators that it claims."""
-    resolved = None if objects is None else resolve_claims(pod, objects)
-    return _with_claimed(pod_requests(pod.spec), resolved)
+    return _with_claimed(pod_requests(pod.spec), pod_devices(pod, objects))
 
 
 def class_amounts(pod_class: PodClass) -> Mapping[str, int]:
     """Like `pod_amounts`, and with the pod's slot."""
-    return _with_claimed(dict(pod_class.amounts), pod_class.info.resolved_claims)
+    return _with_claimed(dict(pod_class.amounts), pod_class.claimed_devices)
 
 
 def _with_claimed(
-    requests: Mapping[str, int], resolved: ResolvedClaims | None
+    requests: Mapping[str, int], claimed: Sequence[ClaimedDevices]
 ) -> Mapping[str, int]:
-    if resolved is None or not resolved.amounts:
+    if not claimed:
         return requests
-    claimed = {name: count + requests.get(name, 0) for name, count in resolved.amounts}
-    return {**requests, **claimed}
+    amounts = dict(requests)
+    for devices in claimed:
+        resource = class_resource(devices.device_class)
+        if may_count_devices(resource):
+            amounts[resource] = amounts.get(resource, 0) + devices.count
+    return amounts
 
 
 def size_of(amounts: Mapping[str, int]) -> tuple[int, int, int]:
@@ -151,10 +154,14 @@ def _plain_claims(class_name: str, count: int) -> tuple[ClaimContent, ...]:
 
 
 class Account:
-    """The current amounts of the ledger's rows, as far as one class can use them."""
+    """The current amounts of the ledger's rows, as far as one class can use them.
+
+    `requested` is what the pods need on any node. An estimate is left out, since a smaller node will do.
+    """
 
     def __init__(self, tables: ClassTables, pod_class: PodClass) -> None:
-        self.requested = class_amounts(pod_class)
+        counted = [devices for devices in pod_class.claimed_devices if not devices.is_estimate]
+        self.requested = _with_claimed(dict(pod_class.amounts), counted)
         self._tables = tables
         self.ledger = tables.ledger
         self._class = pod_class

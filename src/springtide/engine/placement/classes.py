@@ -21,6 +21,7 @@ from springtide.engine.devices.rejections import NEEDS_HAMI
 from springtide.engine.placement.admission import admit_pod
 from springtide.engine.placement.kubelet import kubelet_amounts, kubelet_resources
 from springtide.engine.placement.quota import is_limited
+from springtide.engine.scheduler.dra.pod_claims import NO_CLAIMS, ClaimedDevices
 from springtide.engine.scheduler.framework.default_selector import DefaultSelectors
 from springtide.engine.scheduler.framework.nonzero_requests import nonzero_surplus
 from springtide.engine.scheduler.framework.pod_info import ConstraintScope, PodInfo, build_pod_info
@@ -83,6 +84,10 @@ class PodClass(msgspec.Struct, frozen=True, cache_hash=True, gc=False):
     def allows_plain_nodes(self) -> bool:
         """Return whether device requests apply only on HAMi nodes; other nodes count resources."""
         return bool(self.info.device_model.per_node)
+
+    @property
+    def claimed_devices(self) -> tuple[ClaimedDevices, ...]:
+        return (self.info.resolved_claims or NO_CLAIMS).devices
 
     @property
     def names_devices(self) -> bool:

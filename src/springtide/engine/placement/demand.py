@@ -3,7 +3,7 @@
 import re
 from collections import Counter, defaultdict
 from collections.abc import Collection, Container, Iterable, Mapping
-from functools import cached_property, lru_cache
+from functools import lru_cache
 from typing import Final
 
 import msgspec
@@ -11,7 +11,7 @@ from msgspec.structs import replace
 
 from springtide.base.resource_names import IMPLICIT_PREFIX
 from springtide.engine.scheduler.dra.extended_resources import classes_by_resource
-from springtide.engine.scheduler.dra.pod_claims import ResolvedClaim, claimed_requests, known_claims
+from springtide.engine.scheduler.dra.pod_claims import ResolvedClaim, claimed_devices, known_claims
 from springtide.engine.scheduler.framework.requests import SPEC_CACHE_ENTRIES, pod_requests
 from springtide.model.accelerators import accelerator_family, is_accelerator_driver
 from springtide.model.device_requests import (
@@ -23,7 +23,7 @@ from springtide.model.device_requests import (
 from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.queue import Queue
-from springtide.model.resource_claims import ALL, DraObjects
+from springtide.model.resource_claims import DraObjects
 from springtide.model.resource_slices import DeviceClass
 from springtide.model.resources import Amounts
 
@@ -134,35 +134,14 @@ class Demands:
             amounts, accelerators = Counter[str](), set(self._counted.values())
             for name, amount in pod_requests(spec).items():
                 amounts[self._counted.get(name, name)] += amount
-            for name, count in self._devices_by_class(claims).items():
-                amounts[QUEUE_CLASS_PREFIX + name] += count
-                if resource := accelerator_resource(self._class(name)):
-                    amounts[resource] += count
+            for devices in claimed_devices(claims, self._objects):
+                amounts[QUEUE_CLASS_PREFIX + devices.device_class.name] += devices.count
+                if resource := accelerator_resource(devices.device_class):
+                    amounts[resource] += devices.count
                     accelerators.add(resource)
             resource, count = _first_accelerator(amounts, accelerators)
             self._known[spec, claims] = PodDemand(resource, count, dict(amounts))
         return self._known[spec, claims]
-
-    def _devices_by_class(self, claims: Iterable[ResolvedClaim]) -> Counter[str]:
-        counts = Counter[str]()
-        for request in claimed_requests(claims):
-            count = request.count
-            if request.mode == ALL:
-                # The pod may get the largest node.
-                drivers = class_drivers(self._class(request.class_name))
-                count = max(self._largest_slices.get(driver, 1) for driver in drivers)
-            counts[request.class_name] += count
-        return counts
-
-    def _class(self, name: str) -> DeviceClass:
-        return self._objects.classes.get(name) or DeviceClass(name=name)
-
-    @cached_property
-    def _largest_slices(self) -> Mapping[str, int]:
-        sizes: dict[str, int] = {}
-        for item in self._objects.slices.values():
-            sizes[item.driver] = max(sizes.get(item.driver, 1), len(item.devices))
-        return sizes
 
 
 def _paid_by_others(jobs: Iterable[Collection[Pod]]) -> Mapping[str, set[str]]:

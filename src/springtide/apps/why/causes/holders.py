@@ -9,7 +9,7 @@ from springtide.apps.why.causes.explainer import PodExplainer
 from springtide.apps.why.causes.quota import IdleHolder
 from springtide.apps.why.report import State
 from springtide.apps.why.selection.pod_selection import SelectedPod
-from springtide.apps.why.wording.demand import main_request
+from springtide.apps.why.wording.demand import wanted_resource
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.explain.tolerations import tolerating_all
@@ -64,10 +64,10 @@ class Holders:
 
     def has_rival(self, pod: Pod) -> bool:
         """Return whether another job's pending pod may want the room that is freed for this one."""
-        own, resource = workload_name(pod), main_request(pod, self._dra)[0]
+        own, resource = workload_name(pod), wanted_resource(pod, self._dra)
         rows = self._usable_rows(pod)
         for (job, _), other in self._pending.items():
-            is_rival = job != own and main_request(other, self._dra)[0] == resource
+            is_rival = job != own and wanted_resource(other, self._dra) == resource
             if is_rival and not rows.isdisjoint(self._usable_rows(other)):
                 return True
         return False
@@ -84,11 +84,7 @@ class Holders:
 
     def of_namespace(self, pod: Pod) -> tuple[str, ...]:
         """Return the other jobs of a pod's namespace that have the most of what it requests."""
-        (resource, _), own, amounts = (
-            main_request(pod, self._dra),
-            workload_name(pod),
-            Counter[str](),
-        )
+        resource, own, amounts = wanted_resource(pod, self._dra), workload_name(pod), Counter[str]()
         for other in self._evaluation.decoded.pods:
             if other.namespace == pod.namespace and not other.is_finished:
                 amounts[workload_name(other)] += pod_amounts(other, self._dra).get(resource, 0)

@@ -14,7 +14,7 @@ from springtide.base.formatting import pluralize
 from springtide.base.resource_names import CPU, IMPLICIT_PREFIX, MEMORY, PODS
 from springtide.engine.explain.units import format_memory
 from springtide.engine.placement.account import pod_amounts
-from springtide.engine.scheduler.dra.pod_claims import NO_CLAIMS, resolve_claims
+from springtide.engine.scheduler.dra.pod_claims import known_claims, pod_devices
 from springtide.engine.scheduler.framework.interface import RowSelection
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.engine.scheduler.framework.requests import pod_requests
@@ -69,8 +69,8 @@ class Demands:
         return tuple(sorted(demands, key=lambda item: (item.resource == CPU, -item.pods)))
 
     def _claims(self, pod: Pod) -> tuple[ClaimContent, ...]:
-        resolved = resolve_claims(pod, self._objects) if self._objects else NO_CLAIMS
-        return tuple([claim.content for claim in resolved.claims])
+        claims = known_claims(pod, self._objects) if self._objects else ()
+        return tuple([claim.content for claim in claims])
 
     def _of_one(self, pod: Pod) -> PodDemand:
         (resource, amount), requests = main_request(pod, self._objects), pod_requests(pod.spec)
@@ -125,13 +125,20 @@ class Demands:
         return nodes
 
 
-def main_request(pod: Pod, objects: DraObjects | None) -> tuple[str, int]:
-    """Return the devices that a pod asks for, or else the claims that do not tell, or else its CPU."""
-    requests, claims = pod_amounts(pod, objects), pod.spec.device_claims
-    for resource, amount in requests.items():
+def wanted_resource(pod: Pod, objects: DraObjects | None) -> str:
+    """Return the devices that a pod asks for, or else the claims that do not tell, or else CPU."""
+    for resource, amount in pod_amounts(pod, objects).items():
         if amount and (is_device_count(resource) or resource.startswith(IMPLICIT_PREFIX)):
-            return resource, amount
-    return (_CLAIMS, len(claims)) if claims else (CPU, requests.get(CPU, 0))
+            return resource
+    return _CLAIMS if pod.spec.device_claims else CPU
+
+
+def main_request(pod: Pod, objects: DraObjects | None) -> tuple[str, int]:
+    """Return the `wanted_resource` with its amount. A report states no estimate as the pod's request."""
+    resource = wanted_resource(pod, objects)
+    if resource == _CLAIMS or any(devices.is_estimate for devices in pod_devices(pod, objects)):
+        return _CLAIMS, len(pod.spec.device_claims)
+    return resource, pod_amounts(pod, objects).get(resource, 0)
 
 
 def short_model(product: str, partition: str) -> str:

@@ -11,7 +11,7 @@ from functools import lru_cache
 import msgspec
 from msgspec.structs import replace
 
-from springtide.model.device_requests import class_resource, may_count_devices
+from springtide.model.device_requests import class_drivers
 from springtide.model.pod import EXTENDED_CLAIM, Pod, PodClaim
 from springtide.model.resource_claims import (
     ALL,
@@ -25,7 +25,6 @@ from springtide.model.resource_claims import (
     ResourceClaim,
 )
 from springtide.model.resource_slices import DeviceClass
-from springtide.model.resources import AmountList
 
 
 class ResolvedClaim(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,14 +38,26 @@ class ResolvedClaim(msgspec.Struct, frozen=True, kw_only=True):
     allocation: ClaimAllocation | None = None
 
 
+class ClaimedDevices(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
+    """How many devices of a class one request of a pod's claims takes.
+
+    A request for all of a node's devices has no count until it is allocated. Its count
+    `is_estimate`: the pod may get the largest node.
+    """
+
+    device_class: DeviceClass
+    count: int
+    is_estimate: bool
+
+
 class ResolvedClaims(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     """A pod's claims in order, or the error that makes it unschedulable.
 
-    `amounts` are the accelerators that they ask for, by the resource of their class.
+    `devices` are what they ask for.
     """
 
     claims: tuple[ResolvedClaim, ...] = ()
-    amounts: AmountList = ()
+    devices: tuple[ClaimedDevices, ...] = ()
     error: str = ""
 
 
@@ -63,7 +74,7 @@ def resolve_claims(pod: Pod, objects: DraObjects) -> ResolvedClaims:
             return ResolvedClaims(error=resolved)
         if resolved is not None:
             claims.append(resolved)
-    return ResolvedClaims(claims=tuple(claims), amounts=_accelerators(claims, objects))
+    return ResolvedClaims(claims=tuple(claims), devices=claimed_devices(claims, objects))
 
 
 def first_choices(claims: Iterable[ResolvedClaim]) -> Iterable[ClaimDeviceRequest]:
@@ -100,7 +111,31 @@ def known_claims(pod: Pod, objects: DraObjects) -> tuple[ResolvedClaim, ...]:
     return tuple(claims)
 
 
-def claimed_requests(claims: Iterable[ResolvedClaim]) -> Iterator[ClaimDeviceRequest]:
+def claimed_devices(
+    claims: Iterable[ResolvedClaim], objects: DraObjects
+) -> tuple[ClaimedDevices, ...]:
+    """Count the devices of a pod's claims, for placement, queues and reports alike."""
+    devices = []
+    for request in _claimed_requests(claims):
+        name, count, takes_all = request.class_name, request.count, request.mode == ALL
+        device_class = objects.classes.get(name) or DeviceClass(name=name)
+        if takes_all:
+            drivers = class_drivers(device_class)
+            count = max(objects.largest_slices.get(driver, 1) for driver in drivers)
+        devices.append(
+            ClaimedDevices(device_class=device_class, count=count, is_estimate=takes_all)
+        )
+    return tuple(devices)
+
+
+def pod_devices(pod: Pod, objects: DraObjects | None) -> tuple[ClaimedDevices, ...]:
+    """Return the devices that a pod claims, even if it could not be scheduled now."""
+    if objects is None or not pod.spec.device_claims:
+        return ()
+    return claimed_devices(known_claims(pod, objects), objects)
+
+
+def _claimed_requests(claims: Iterable[ResolvedClaim]) -> Iterator[ClaimDeviceRequest]:
     """Yield the requests that take devices: as they were allocated, or else the first choices."""
     for claim in claims:
         if claim.allocation is None or _has_fixed_counts(claim.content):
@@ -149,17 +184,6 @@ def claim_keys(pod: Pod) -> list[str]:
     names = [item.claim or generated.get(item.name) for item in pod.spec.device_claims]
     names.append(generated.get(EXTENDED_CLAIM))
     return [f"{pod.namespace}/{name}" for name in names if name]
-
-
-def _accelerators(claims: Iterable[ResolvedClaim], objects: DraObjects) -> AmountList:
-    """A request for all of a node's devices has no count until it is allocated."""
-    amounts = Counter[str]()
-    for request in claimed_requests(claims):
-        name = request.class_name
-        resource = class_resource(objects.classes.get(name) or DeviceClass(name=name))
-        if may_count_devices(resource) and request.mode != ALL:
-            amounts[resource] += request.count
-    return tuple(amounts.items())
 
 
 def _resolve(pod: Pod, reference: PodClaim, objects: DraObjects) -> ResolvedClaim | str | None:

@@ -3,7 +3,6 @@
 import pytest
 from msgspec.structs import replace
 
-from springtide.base.resource_names import IMPLICIT_PREFIX
 from springtide.engine.scheduler.dra.pod_claims import (
     NO_CLAIMS,
     ResolvedClaim,
@@ -13,18 +12,15 @@ from springtide.engine.scheduler.dra.pod_claims import (
 )
 from springtide.model.pod import Owner, Pod
 from springtide.model.resource_claims import ClaimTemplate, ResourceClaim
-from springtide.model.resource_slices import DeviceClass
 from tests.support.builders.dra import (
     claim,
     claim_allocation,
     content,
-    first_of,
     objects,
     pod_with_claims,
     request,
 )
 
-NVIDIA, GPU = "gpu.nvidia.com", "nvidia.com/gpu"
 TWO_DEVICES = content(request(count=2))
 POD_WITH_GENERATED_CLAIM = replace(pod_with_claims(template="t"), made_claims=(("t", "made"),))
 NOT_OWNER = "Pod default/pending (Pod is not owner)"
@@ -59,29 +55,6 @@ def test_claim_not_yet_generated_resolves_to_its_template() -> None:
     resolved = resolve_claims(pod_with_claims(template="t"), objects(template))
 
     assert resolved.claims == (ResolvedClaim(content=TWO_DEVICES),)
-
-
-@pytest.mark.parametrize(
-    ("requests", "amounts"),
-    [
-        ([request(count=2, class_name=NVIDIA), request("s", class_name=NVIDIA)], {GPU: 3}),
-        ([request(count=2, class_name="backed")], {"example.com/card": 2}),
-        ([request(class_name="mig.nvidia.com")], {f"{IMPLICIT_PREFIX}mig.nvidia.com": 1}),
-        ([first_of(request("a", 4, class_name=NVIDIA), request("b", 8))], {GPU: 4}),
-        ([request(class_name="compute-domain-default-channel.nvidia.com")], {}),
-        ([request(class_name=NVIDIA, admin=True)], {}),
-        ([request(class_name=NVIDIA, mode="All")], {}),
-    ],
-    ids=["sum", "backed", "other class", "alternatives", "channel", "admin", "all"],
-)
-def test_claimed_accelerators_count_under_the_resource_of_their_class(requests, amounts):
-    backed = DeviceClass(name="backed", extended_resource="example.com/card")
-
-    resolved = resolve_claims(
-        pod_with_claims("mine"), objects(claim("mine", content(*requests)), backed)
-    )
-
-    assert dict(resolved.amounts) == amounts
 
 
 def test_a_claim_that_is_not_needed_is_left_out() -> None:
