@@ -11,10 +11,10 @@ from msgspec.structs import replace
 
 from springtide.engine.scaledown import consolidation
 from springtide.engine.scaledown.cordons import Cordons
+from springtide.engine.scaledown.drain_bounds import DrainBounds
 from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.engine.scaledown.removal import RemovalSimulator
 from springtide.engine.scaledown.results import Unremovable, UnremovableReason
-from springtide.engine.scaledown.room_bounds import RoomBounds
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.scale_down import scale_down_input
 from tests.support.builders.gpu_clusters import GPU, node_groups, plain_node
@@ -200,7 +200,7 @@ def test_proving_the_affected_classes_gives_the_result_of_proving_all(monkeypatc
     clusters = [generate_pools(random.Random(seed)) for seed in sample(range(100, 300))]
     affected = [consolidated(*cluster) for cluster in clusters]
 
-    monkeypatch.setattr(RoomBounds, "affected_by", lambda self, _: self.is_local | True)
+    monkeypatch.setattr(DrainBounds, "affected_by", lambda self, _: self.is_local | True)
 
     assert affected == [consolidated(*cluster) for cluster in clusters]
 
@@ -244,7 +244,7 @@ def test_proving_a_class_once_gives_the_result_of_proving_it_for_each_subset(mon
     clusters = [generate(random.Random(seed)) for seed in sample(range(300, 400))]
     once = [consolidated(*cluster) for cluster in clusters]
 
-    monkeypatch.setattr(RoomBounds, "fit_in_every_subset", lambda _, counts: counts < 0)
+    monkeypatch.setattr(DrainBounds, "fit_in_every_subset", lambda _, counts: counts < 0)
 
     assert once == [consolidated(*cluster) for cluster in clusters]
 

@@ -211,7 +211,7 @@ def test_no_order_fails_for_pods_with_dra_that_always_fit(seed: int) -> None:
     cluster = Cluster(*dra_cluster(seed))
     for count in range(1, len(cluster.pods) + 1):
         pods = cluster.pods[:count]
-        if cluster.predictor.always_fit(pods) or cluster.predictor.have_a_node_each(pods):
+        if cluster.predictor.always_fit(pods):
             assert not cluster.predictor.replayer(pods).check((), 0).failed
 
 

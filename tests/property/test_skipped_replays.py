@@ -2,25 +2,16 @@
 
 import json
 import random
-from collections import Counter
 from pathlib import Path
 
-import numpy as np
 import pytest
 
 from bench import clusters
 from springtide.apps.why.causes.job_plan import JobPlanner
 from springtide.cli.main import run
-from springtide.engine.placement.guarantee import have_a_node_each
-from springtide.engine.placement.prediction import SchedulerPredictor
 from springtide.engine.scaleup.verification import PlanVerifier
-from springtide.model.overlay import Overlay
-from springtide.state.cluster_state import build_cluster_state
-from springtide.state.prediction import scoring_input
 from tests.support.builders.plain_pods import (
-    HOSTNAME,
     Json,
-    decoded,
     deployment,
     gpu_group,
     gpu_node,
@@ -28,46 +19,6 @@ from tests.support.builders.plain_pods import (
     node_groups,
 )
 from tests.support.sampling import sampled
-
-
-def avoiding(key: str) -> Json:
-    terms = [{"topologyKey": key, "labelSelector": {}}]
-    return {"podAntiAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": terms}}
-
-
-@pytest.mark.parametrize(
-    ("hosts", "key", "expected"),
-    [
-        ("abc", HOSTNAME, True),
-        ("ab", HOSTNAME, False),
-        ("abb", HOSTNAME, False),
-        ("abc", "zone", False),
-    ],
-)
-def test_pods_that_avoid_each_other_need_a_host_each(
-    hosts: str, key: str, *, expected: bool
-) -> None:
-    nodes = [gpu_node(f"n{n}", 4, zone="z", **{HOSTNAME: host}) for n, host in enumerate(hosts)]
-    state = build_cluster_state(decoded(*nodes, deployment("app", 3, 1, affinity=avoiding(key))))
-    counts = Counter(map(state.classifier.classify, state.snapshot.pending))
-
-    assert have_a_node_each(counts, state.tables, np.ones(len(nodes), np.bool_)) is expected
-
-
-@pytest.mark.parametrize("seed", sampled(range(100), 10))
-def test_no_order_fails_for_pods_that_have_a_node_each(seed: int) -> None:
-    rng = random.Random(seed)
-    items = [gpu_node(f"n{n}", rng.randint(1, 4), zone=f"z{n % 2}") for n in range(7)]
-    for name in "abc":
-        affinity = rng.choices([{}, avoiding(HOSTNAME), avoiding("zone")], [2, 6, 1])[0]
-        items.append(deployment(name, rng.randint(1, 2), rng.randint(1, 2), affinity=affinity))
-    objects = decoded(*items)
-    state = build_cluster_state(objects)
-    overlay, scoring = Overlay(state.snapshot.ledger), scoring_input(objects, state)
-    predictor = SchedulerPredictor(state.tables, state.classifier, overlay, scoring)
-
-    if predictor.have_a_node_each(state.snapshot.pending):
-        assert predictor.find_failure(state.snapshot.pending) is None
 
 
 def two_pools(rng: random.Random, selector: Json) -> list[Json]:

@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from springtide.base.resource_names import is_extended_resource
 from springtide.base.selectors import any_term_matches
 from springtide.base.taints import Taint, first_untolerated
-from springtide.engine.placement.guarantee import always_fit_beside
+from springtide.engine.placement.room_bounds import always_fit
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.engine.scheduler.framework.volume_claims import held_claims
 from springtide.model.pod import Pod, PodSpec
@@ -125,9 +125,9 @@ class Relevance:
         ledger, classify = self._state.snapshot.ledger, self._state.classifier.classify
         allowed = np.ones(ledger.count, np.bool_)
         allowed[[ledger.rows[name] for name in without if name in ledger.rows]] = False
-        mine = Counter(classify(pending[uid]) for uid in own)
-        others = Counter(classify(pod) for uid, pod in pending.items() if uid not in own)
-        return always_fit_beside(mine, others, self._state.tables, allowed)
+        counts = Counter(map(classify, pending.values()))
+        mine = {classify(pending[uid]) for uid in own}
+        return not own or always_fit(counts, self._state.tables, allowed, only=mine)
 
     def _is_asked_about(self, problem: InputProblem, subject: Subject) -> bool:
         if not problem.object:

@@ -59,7 +59,9 @@ def keep_promises(
     avoided = {name for name in marks.held if name in marks.taintable}
     others = {node for item in promises for node in item.nodes} - avoided
     preferred = (name for name in others if not _is_shunned(ledger, name))
-    order = AnyOrder(state.tables, state.classifier, avoided=avoided, preferred=preferred)
+    order = AnyOrder(
+        rooms.values(), state.tables, state.classifier, avoided=avoided, preferred=preferred
+    )
     for item in booked:
         order.add(rooms[item.request.key], is_released=True)
     verdicts = {}

@@ -1,21 +1,18 @@
 """Decides whether the pods of several requests all get a node, in whichever order they come.
 
-kube-scheduler may put a pod on any node that it fits, so a small one can spoil the room of a large
-one. The test counts: a kind of pod is safe if it has more places than all other pods can take from
-it. That is sufficient, not necessary.
+`RoomBounds` gives the proofs. This module adds what the autoscaler does to steer the pods: it labels
+a request's nodes, and taints nodes so that other pods take them last.
 """
 
 from collections import Counter, defaultdict
-from collections.abc import Collection, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from functools import cache
 from typing import Final
 
 import msgspec
 import numpy as np
 from msgspec.structs import replace
-from numpy.typing import NDArray
 
-from springtide.base.resource_names import is_extended_resource
 from springtide.base.taints import HELD_TAINT, tolerates
 from springtide.engine.headroom.compute import is_node_local
 from springtide.engine.headroom.exact import ExactHeadroom
@@ -26,12 +23,11 @@ from springtide.engine.placement.classes import (
     main_resource,
     without_quota,
 )
+from springtide.engine.placement.room_bounds import RoomBounds
 from springtide.engine.placement.tables import ClassTables
-from springtide.model.columns import Int64
+from springtide.model.columns import Bool, Int64
 from springtide.model.ledger import Ledger
 from springtide.model.pod import Pod
-
-_Mask = NDArray[np.bool_]
 
 _ALONE_SHARE: Final = 0.5
 """Pods that take more of a node cannot spread any further than they are planned."""
@@ -76,27 +72,27 @@ def nodes_to_avoid(rooms: Iterable[Room], ledger: Ledger, classifier: PodClassif
 
 
 class _Kind(msgspec.Struct, eq=False, kw_only=True):
-    """Pods of one size that fit the same `rows`, each of which has `places` for them.
+    """Pods of one class that can go to the same `rows`.
 
-    `counts` has their number by request. Only the `released` ones can be scheduled so far.
+    `planned` is the most that a request has on each row. `counts` has their number by request.
     """
 
+    index: int
     pod_class: PodClass
-    rows: _Mask
-    places: Int64
-    counts: Counter[str]
-    released: Counter[str]
-    neighbours: list["_Kind"] = []
+    rows: Bool
+    planned: Int64
+    counts: Counter[str] = msgspec.field(default_factory=Counter)
 
 
 class AnyOrder:
-    """Works on a ledger that holds none of the rooms.
+    """Works on a ledger that holds none of the `rooms`, each of which counts once it is added.
 
     A pod takes one of the `avoided` nodes only if it fits none of the `preferred` ones.
     """
 
     def __init__(
         self,
+        rooms: Iterable[Room],
         tables: ClassTables,
         classifier: PodClassifier,
         *,
@@ -108,16 +104,25 @@ class AnyOrder:
         self._classifier = classifier
         self._avoided = self._rows_of(avoided)
         self._preferred = self._rows_of(preferred)
-        self._kinds: dict[Hashable, _Kind] = {}
+        self._known: dict[tuple[PodClass, frozenset[str]], _Kind] = {}
+        self._kinds_of = {room.name: self._count_kinds(room) for room in rooms}
+        self._kinds = kinds = list(self._known.values())
+        self._bounds = RoomBounds(
+            [kind.pod_class for kind in kinds], tables, [kind.rows for kind in kinds]
+        )
+        # By kind, the pods that can be scheduled so far, and their requests.
+        self._released: Int64 = np.zeros(len(kinds), np.int64)
+        self._released_rooms: set[str] = set()
         self._headroom = cache(self._count_places)
         self._exact = ExactHeadroom(tables)
 
     def add(self, room: Room, *, is_released: bool) -> None:
         """Protect a room. The pods of one that `is_released` may also take that of others."""
-        for kind, count in self._kinds_of(room).items():
+        for kind, count in self._kinds_of[room.name].items():
             kind.counts[room.name] = count
             if is_released:
-                kind.released[room.name] = count
+                self._released[kind.index] += count
+                self._released_rooms.add(room.name)
 
     def try_release(self, room: Room) -> set[str]:
         """Add a room, and return the requests whose pods may get in each other's way.
@@ -125,17 +130,20 @@ class AnyOrder:
         It is released unless one of them is another request.
         """
         self.add(room, is_released=True)
-        own = [kind for kind in self._kinds.values() if room.name in kind.counts]
+        own = self._kinds_of[room.name]
         involved: set[str] = set()
-        for victim in {*own, *(other for kind in own for other in kind.neighbours)}:
+        for victim in {*own, *(other for kind in own for other in self._rivals(kind))}:
             if not self._is_safe(victim):
-                involved.update(victim.counts, *(other.released for other in victim.neighbours))
+                involved.update(victim.counts)
+                for other in self._rivals(victim):
+                    involved |= self._released_rooms.intersection(other.counts)
         if involved - {room.name}:
-            for kind in own:
-                del kind.released[room.name]
+            self._released_rooms.remove(room.name)
+            for kind, count in own.items():
+                self._released[kind.index] -= count
         return involved
 
-    def _kinds_of(self, room: Room) -> Counter[_Kind]:
+    def _count_kinds(self, room: Room) -> Counter[_Kind]:
         pod_sets = defaultdict(list)
         for pod, node in room.placed:
             pod_sets[pod.gang_links].append((pod, self._ledger.rows[node]))
@@ -144,43 +152,41 @@ class AnyOrder:
             pod = placed[0][0]
             selector = tuple(sorted({**dict(pod.spec.node_selector), **room.domain}.items()))
             selecting = replace(pod, spec=replace(pod.spec, node_selector=selector))
-            pod_class = without_quota(self._classifier.class_of(selecting))
-            places = self._headroom(pod_class)
-            rows = places > 0
-            if room.labelled:
-                rows &= self._rows_of(room.labelled)
-            kind = self._kind(pod_class, rows, places)
-            planned = np.bincount([row for _, row in placed], minlength=len(places))
-            kind.places = np.maximum(kind.places, planned)
+            kind = self._kind(without_quota(self._classifier.class_of(selecting)), room.labelled)
+            planned = np.bincount([row for _, row in placed], minlength=self._ledger.count)
+            kind.planned = np.maximum(kind.planned, planned)
             kinds[kind] += len(placed)
         return kinds
 
-    def _kind(self, pod_class: PodClass, rows: _Mask, places: Int64) -> _Kind:
-        if (key := (_size(pod_class), rows.tobytes())) not in self._kinds:
-            kind = _Kind(
-                pod_class=pod_class, rows=rows, places=places, counts=Counter(), released=Counter()
+    def _kind(self, pod_class: PodClass, labelled: Collection[str]) -> _Kind:
+        # Jobs that differ only in names are one kind, unless a rule can tell their pods apart.
+        if not pod_class.info.namespace:
+            pod_class = self._tables.shared_class(pod_class)
+        if (key := (pod_class, frozenset(labelled))) not in self._known:
+            count = self._ledger.count
+            self._known[key] = _Kind(
+                index=len(self._known),
+                pod_class=pod_class,
+                rows=self._rows_of(labelled) if labelled else np.ones(count, np.bool_),
+                planned=np.zeros(count, np.int64),
             )
-            for other in self._kinds.values():
-                if (rows & other.rows).any():
-                    kind.neighbours.append(other)
-                    other.neighbours.append(kind)
-            self._kinds[key] = kind
-        return self._kinds[key]
+        return self._known[key]
 
-    def _count_places(self, pod_class: PodClass) -> Int64:
-        """A pod that depends on other nodes is known to have only one place on each node."""
-        if is_node_local(pod_class, self._tables):
-            return vectorized_counts(pod_class, self._tables, self._exact)
-        places = np.zeros(self._ledger.count, np.int64)
-        places[self._tables.candidates(pod_class)] = 1
-        return places
+    def _rivals(self, kind: _Kind) -> list[_Kind]:
+        """Return the other kinds of the rooms so far that compete with one."""
+        kinds = (self._kinds[index] for index in np.flatnonzero(self._bounds.competes[kind.index]))
+        return [other for other in kinds if other.counts and other is not kind]
 
     def _is_safe(self, victim: _Kind) -> bool:
-        others = {kind: kind.released.total() for kind in victim.neighbours if kind.released}
-        if not others or self._fits(victim, victim.rows, others):
+        others = self._released * self._bounds.competes[victim.index]
+        others[victim.index] = 0
+        # Without rivals, the plan has shown that the pods fit.
+        if not others.any() or self._fits(victim, victim.rows, others):
             return True
-        roaming = {kind: n for kind, n in others.items() if not self._stays_away(kind, victim)}
-        return self._fits(victim, victim.rows & self._avoided, roaming)
+        for kind in self._rivals(victim):
+            if others[kind.index] and self._stays_away(kind, victim):
+                others[kind.index] = 0
+        return self._fits(victim, victim.rows & self._avoided, others)
 
     def _stays_away(self, kind: _Kind, victim: _Kind) -> bool:
         """Return whether pods keep off the avoided nodes for as long as the victim needs one."""
@@ -188,55 +194,27 @@ class AnyOrder:
             tolerates(item, HELD_TAINT) for item in kind.pod_class.info.spec.tolerations
         ):
             return False
-        others = {other: other.released.total() for other in kind.neighbours}
-        others[victim] = min(others[victim], victim.counts.total() - 1)
+        # On any node, a pod can still close a domain or use up a shared pool.
+        if not (self._bounds.is_local[kind.index] or self._bounds.is_local[victim.index]):
+            return False
+        others = self._released.copy()
+        others[victim.index] = min(others[victim.index], victim.counts.total() - 1)
         return self._fits(kind, kind.rows & self._preferred, others)
 
-    def _fits(self, kind: _Kind, rows: _Mask, others: Mapping[_Kind, int]) -> bool:
+    def _fits(self, kind: _Kind, rows: Bool, others: Int64) -> bool:
         """Return whether the rows have a place for each pod of a kind, wherever the others go."""
-        needs = {name: amount for name, amount in kind.pod_class.amounts if amount}
-        left = int(kind.places[rows].sum())
-        lost, demand, exposed = 0, Counter[str](), np.zeros_like(rows)
-        for other, count in others.items():
-            if not (count and (shared := rows & other.rows).any()):
-                continue
-            whole_node = int(kind.places[shared].max())
-            if _size(other.pod_class) == _size(kind.pod_class):
-                left -= count
-            elif _competes_for_more(other.pod_class, kind.pod_class):
-                left -= count * whole_node
-            else:
-                taken = {name: n for name, n in other.pod_class.amounts if name in needs}
-                lost += count * min(whole_node, max(-(-taken[k] // needs[k]) for k in taken))
-                demand.update({name: count * amount for name, amount in taken.items()})
-                exposed |= shared
-        if left - lost >= kind.counts.total():
-            return True
-        # Pods that fit into what a node has to spare take no place, even if all of them go there.
-        resources, index = self._ledger.resources, np.flatnonzero(exposed)
-        kept = kind.places[index]
-        for name, amount in demand.items():
-            column = resources.index(name)
-            free = resources.allocatable[column, index] - resources.used[column, index]
-            kept = np.minimum(kept, (free - amount).clip(min=0) // needs[name])
-        lost = min(lost, int((kind.places[index] - kept).sum()))
-        return left - lost >= kind.counts.total()
+        others = others.copy()
+        others[kind.index] = kind.counts.total() - 1
+        places = np.maximum(self._headroom(kind.pod_class), kind.planned)
+        return self._bounds.always_fits(kind.index, others, rows, places)
 
-    def _rows_of(self, nodes: Iterable[str]) -> _Mask:
+    def _count_places(self, pod_class: PodClass) -> Int64:
+        """A pod that depends on other nodes is known to have only one place on each node."""
+        if is_node_local(pod_class, self._tables):
+            return vectorized_counts(pod_class, self._tables, self._exact)
+        return np.ones(self._ledger.count, np.int64)
+
+    def _rows_of(self, nodes: Iterable[str]) -> Bool:
         mask = np.zeros(self._ledger.count, np.bool_)
         mask[[self._ledger.rows[name] for name in nodes]] = True
         return mask
-
-
-def _size(pod_class: PodClass) -> Hashable:
-    claims = tuple((c.name, c.claim, c.template) for c in pod_class.info.spec.device_claims)
-    return pod_class.amounts, pod_class.device_requests, pod_class.ports, claims
-
-
-def _competes_for_more(first: PodClass, second: PodClass) -> bool:
-    """Return whether two pods may need the same thing, which their amounts do not show."""
-    classes = first, second
-    picked = [bool(item.device_requests or item.info.spec.device_claims) for item in classes]
-    counted = [any(is_extended_resource(name) for name, _ in item.amounts) for item in classes]
-    both_have_devices = (picked[0] or counted[0]) and (picked[1] or counted[1])
-    return (both_have_devices and any(picked)) or bool(first.ports and second.ports)

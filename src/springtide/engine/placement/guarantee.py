@@ -1,20 +1,16 @@
-"""Sufficient conditions for pods to fit, or not to fit, in every order and under any scores.
+"""What follows from the requests of pods alone, in every order and under any scores.
 
-A pod stays pending only if the other pods block every node that it fits. If there are too few of
-them, or they request too little to do so, it always finds a node.
+`room_bounds.py` proves the opposite of `never_fit`: that pods always fit.
 """
 
 from collections import Counter
-from collections.abc import Collection, Container, Hashable, Mapping
-from itertools import islice
+from collections.abc import Collection, Hashable, Mapping
 from typing import Final
 
 import numpy as np
-import numpy.typing as npt
 
 from springtide.engine.placement.account import Account, class_amounts
 from springtide.engine.placement.classes import PodClass, without_constraints
-from springtide.engine.placement.components import usable_rows
 from springtide.engine.placement.table import FITS
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scheduler.framework.inter_pod_affinity import (
@@ -25,18 +21,16 @@ from springtide.engine.scheduler.framework.inter_pod_affinity import (
 from springtide.model.columns import Bool, Int64
 from springtide.model.node import HOSTNAME_LABEL
 
-_Floats = npt.NDArray[np.float64]
-
 CLASSES_MAX: Final = 256
 """The check is quadratic in the number of classes."""
 
 
 def is_resource_only(pod_class: PodClass, tables: ClassTables) -> bool:
     """Return whether pods of this class affect other pods only through their requests."""
-    return not (_needs_more_than_amounts(pod_class) or tables.claims_devices(pod_class))
+    return not (needs_more_than_amounts(pod_class) or tables.claims_devices(pod_class))
 
 
-def _needs_more_than_amounts(pod_class: PodClass) -> bool:
+def needs_more_than_amounts(pod_class: PodClass) -> bool:
     return bool(
         pod_class.device_requests
         or pod_class.claims
@@ -44,100 +38,6 @@ def _needs_more_than_amounts(pod_class: PodClass) -> bool:
         or pod_class.ports
         or pod_class.info.has_pod_constraints
     )
-
-
-def always_fit(
-    counts: Mapping[PodClass, int],
-    tables: ClassTables,
-    allowed: Bool,
-    only: Container[PodClass] | None = None,
-) -> bool:
-    """Return True only if these numbers of pods fit the allowed rows however they are placed.
-
-    With `only`, the pods of other classes may stay pending.
-    """
-    matrices = _exact_matrices(counts, tables, allowed) if len(counts) <= CLASSES_MAX else None
-    if matrices is None:
-        return False
-    requests, feasible, free = matrices
-    largest = np.zeros_like(free)
-    for rows, request in zip(feasible, requests, strict=True):
-        largest[rows] = np.maximum(largest[rows], request)
-    pods = np.array(list(counts.values()), np.int64)
-    sizes = requests.astype(np.float64)
-    for index, (pod_class, rows, request) in enumerate(
-        zip(counts, feasible, requests, strict=True)
-    ):
-        if only is not None and pod_class not in only:
-            continue
-        others = pods * feasible[:, rows].any(axis=1)
-        others[index] -= 1
-        used = request > 0
-        costs = np.maximum(free[rows] - request, 0)[:, used].T + 1.0
-        on_rows = largest[rows][:, used].T.astype(np.float64)
-        if not (
-            rows.any() and cannot_fill(int(rows.sum()), costs, sizes[:, used], others, on_rows)
-        ):
-            return False
-    return True
-
-
-def have_a_node_each(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bool) -> bool:
-    """Return True only if no pod affects another node than its own, and each fits as many as there are pods.
-
-    Whichever pod comes last then still finds a node that no other has touched.
-    """
-    ledger, total = tables.ledger, sum(counts.values())
-    if total > ledger.count or not all(_affects_one_host(item, tables) for item in counts):
-        return False
-    # Nodes may share the value of the label, and are then one host.
-    if np.bincount(ledger.hostname[: ledger.count])[1:].max(initial=0) > 1:
-        return False
-    return all(allowed[tables.candidates(pod_class)].sum() >= total for pod_class in counts)
-
-
-def _affects_one_host(pod_class: PodClass, tables: ClassTables) -> bool:
-    info, rules = pod_class.info, pod_class.info.spec.neighbours
-    if rules.affinity or rules.hard_spread or info.default_selector is not None:
-        return False
-    if any(term.topology_key != HOSTNAME_LABEL for term in rules.anti_affinity):
-        return False
-    return not (
-        pod_class.extender_key
-        or _needs_more_than_amounts(without_constraints(pod_class))
-        or tables.reads_other_nodes(pod_class)
-    )
-
-
-def always_fit_beside(
-    own: Counter[PodClass], others: Counter[PodClass], tables: ClassTables, allowed: Bool
-) -> bool:
-    """Return True only if the `own` pods fit the allowed rows wherever the `others` go."""
-    if any(pod_class.info.has_pod_constraints or pod_class.quota_namespace for pod_class in own):
-        return False
-    fitting = {pod_class: tables.candidates(pod_class) for pod_class in own}
-    wanted = np.zeros(tables.ledger.count, np.bool_)
-    for rows in fitting.values():
-        wanted[rows] = True
-    counts = Counter(own)
-    for pod_class, count in others.items():
-        usable = usable_rows(pod_class, tables)
-        # Anti-affinity reaches beyond a pod's own node, unless it is by host name.
-        terms = pod_class.info.spec.neighbours.anti_affinity
-        if usable.any() and any(term.topology_key != HOSTNAME_LABEL for term in terms):
-            return False
-        if (usable & wanted & allowed).any():
-            counts[pod_class] += count
-    if always_fit(counts, tables, allowed, only=own):
-        return True
-    # Whatever else a pod takes on its node, it fills no other.
-    if any(pod_class.claims or tables.reads_other_nodes(pod_class) for pod_class in own):
-        return False
-    for pod_class, rows in fitting.items():
-        free = (row for row in rows[allowed[rows]].tolist() if tables.fit(pod_class, row))
-        if len(list(islice(free, counts.total()))) < counts.total():
-            return False
-    return True
 
 
 def never_fit(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bool) -> bool:
@@ -186,7 +86,7 @@ def packing_key(counts: Mapping[PodClass, int], tables: ClassTables, allowed: Bo
 
     It is None if more than requests matter.
     """
-    if any(map(_needs_more_than_amounts, counts)):
+    if any(map(needs_more_than_amounts, counts)):
         return None
     shared = Counter[PodClass]()
     for pod_class, count in counts.items():
@@ -208,7 +108,7 @@ def _exact_matrices(
     classes: Collection[PodClass], tables: ClassTables, allowed: Bool
 ) -> tuple[Int64, Bool, Int64] | None:
     """Like `_matrices`, with DRA cards as one more resource; None if more than amounts matter."""
-    if any(map(_needs_more_than_amounts, classes)):
+    if any(map(needs_more_than_amounts, classes)):
         return None
     accounts = {item: Account(tables, item) for item in classes if tables.claims_devices(item)}
     if not accounts:
@@ -243,30 +143,3 @@ def _matrices(
         [(tables.table(pod_class).code[:size] == FITS) & allowed for pod_class in classes]
     )
     return requests, feasible, (resources.allocatable[:, :size] - resources.used[:, :size]).T
-
-
-def cannot_fill(
-    node_count: int, costs: _Floats, sizes: _Floats, counts: Int64, largest: _Floats | None = None
-) -> bool:
-    """Return whether `counts` [K] pods of `sizes` [K, R] are too few to fill `node_count` nodes.
-
-    A node is full once the pods on it take its entry of `costs` [R, N] of any resource.
-    `largest` [R, N] is the largest request that fits each node, if not all do.
-    """
-    totals = counts @ sizes
-    largest = sizes.max(axis=0)[:, None] if largest is None else largest
-    costs = np.where(costs > totals[:, None], np.inf, costs)
-    # 1. Each resource fills at most the nodes on which it is scarcest.
-    ascending = np.sort(costs, axis=1)
-    if (ascending.cumsum(axis=1) <= totals[:, None]).sum() < node_count:
-        return True
-    # 2. A pod is on one node only, and is no larger than the largest.
-    pods = np.ceil(costs / np.maximum(largest, 1)).min(axis=0)
-    if np.sort(pods)[:node_count].sum() > counts.sum():
-        return True
-    # 3. The same, with each pod weighed by its largest share of a typical node.
-    #    `np.median` is slow, and imports `numpy.ma`.
-    capped, middle = np.minimum(ascending, totals[:, None] + 1), costs.shape[1] // 2
-    typical = (capped[:, middle] + capped[:, -1 - middle]) / 2
-    shares = (costs / typical[:, None]).min(axis=0)
-    return bool(np.sort(shares)[:node_count].sum() > counts @ (sizes / typical).max(axis=1) + 1e-6)

@@ -23,9 +23,9 @@ from springtide.engine.placement.account import class_amounts
 from springtide.engine.placement.best_fit import by_score
 from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.engine.placement.guarantee import (
-    always_fit,
-    have_a_node_each,
+    CLASSES_MAX,
     is_resource_only,
+    needs_more_than_amounts,
     never_fit,
 )
 from springtide.engine.placement.lockstep.counters import NotModelledError
@@ -39,6 +39,7 @@ from springtide.engine.placement.lockstep.orders import (
 from springtide.engine.placement.lockstep.problem import JOINS_MAX, Problem
 from springtide.engine.placement.lockstep.replay import PENDING, replay_orders
 from springtide.engine.placement.result import Placement, holding_of
+from springtide.engine.placement.room_bounds import always_fit
 from springtide.engine.placement.scorer import PodScorer, Workload
 from springtide.engine.placement.scoring_input import ScoringInput
 from springtide.engine.placement.tables import ClassTables
@@ -191,17 +192,18 @@ class SchedulerPredictor:
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
     ) -> bool:
         """Return true only if the pods are known to fit in any order, without a replay."""
-        return not pods or self._holds(always_fit, pods, allowed, new_nodes)
+        counts = Counter(map(self._classifier.classify, pods))
+        # A plan tries many sets of new nodes. They are tight, so a costly proof would seldom succeed.
+        if new_nodes and (len(counts) > CLASSES_MAX or any(map(needs_more_than_amounts, counts))):
+            return False
+        return not pods or self._holds(always_fit, counts, allowed, new_nodes)
 
     def never_fit(
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
     ) -> bool:
         """Return true only if some pod is known to stay pending in any order, without a replay."""
-        return self._holds(never_fit, pods, allowed, new_nodes)
-
-    def have_a_node_each(self, pods: Sequence[Pod]) -> bool:
-        """Like `always_fit` on the existing nodes, for pods that may avoid each other."""
-        return self._holds(have_a_node_each, pods, None, ())
+        counts = Counter(map(self._classifier.classify, pods))
+        return self._holds(never_fit, counts, allowed, new_nodes)
 
     def replayer(
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
@@ -240,7 +242,7 @@ class SchedulerPredictor:
     def _holds(
         self,
         condition: Callable[[Mapping[PodClass, int], ClassTables, Bool], bool],
-        pods: Sequence[Pod],
+        counts: Mapping[PodClass, int],
         allowed: Bool | None,
         new_nodes: Sequence[AddNode],
     ) -> bool:
@@ -248,7 +250,7 @@ class SchedulerPredictor:
         mask = _row_mask(self.overlay, allowed, len(new_nodes))
         with self.overlay.trial():
             _join([new_nodes])
-            return condition(Counter(map(self._classifier.classify, pods)), self.tables, mask)
+            return condition(counts, self.tables, mask)
 
 
 class Replayer:

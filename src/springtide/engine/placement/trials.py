@@ -190,8 +190,6 @@ class Trials:
         key = frozenset(nodes.items())
         if key not in self._trials:
             always_fits = self._predictor.always_fit(self.pods, new_nodes=[*nodes.values()])
-            if not (always_fits or nodes):
-                always_fits = self._predictor.have_a_node_each(self.pods)
             self._trials[key] = _Trial(nodes, always_fits=always_fits)
         return self._trials[key]
 

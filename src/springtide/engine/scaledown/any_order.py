@@ -17,11 +17,11 @@ from springtide.engine.placement.guarantee import packing_key
 from springtide.engine.placement.prediction import Prediction, SchedulerPredictor
 from springtide.engine.scaledown.cordons import Cordons
 from springtide.engine.scaledown.device_memory import DeviceMemory
+from springtide.engine.scaledown.drain_bounds import DrainBounds
 from springtide.engine.scaledown.drainability import tolerates_drain
 from springtide.engine.scaledown.inputs import ScaleDownInput, ScaleDownOptions
 from springtide.engine.scaledown.rescheduler import as_pending, classify_replacements, hardest_first
 from springtide.engine.scaledown.results import BlockingReason, Unremovable, UnremovableReason
-from springtide.engine.scaledown.room_bounds import RoomBounds
 from springtide.model.columns import Bool, Int64, Interner, Rows
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -128,7 +128,7 @@ class _OrderCheck:
         self._classes = classes.values
         self._index_of = {pod_class: index for index, pod_class in enumerate(self._classes)}
         self._cordons = Cordons(cluster, overlay)
-        self._bounds = RoomBounds(self._classes, self._tables, self._cordons)
+        self._bounds = DrainBounds(self._classes, self._tables, self._cordons)
         self._accepted: list[str] = []
         self._counts: Int64 = np.zeros(len(self._classes), np.int64)
         self._last_stranded = 0
@@ -202,7 +202,7 @@ class _OrderCheck:
         for index in classes:
             later[index] -= 1
             others = earlier if bounds.is_local[index] else earlier + later * ~bounds.is_local
-            if not bounds.always_fits(index, others):
+            if not bounds.always_fits(index, others, self._allowed):
                 return self._replays_in_order()
             earlier[index] += 1
         return True
@@ -341,7 +341,7 @@ class _OrderCheck:
             return None  # Equal pods fill the nodes alike in every order.
         needs_proof = _needs_proof(pod_class)
         is_replayed = replayed[index] and not needs_proof
-        if is_replayed or self._bounds.always_fits(index, others):
+        if is_replayed or self._bounds.always_fits(index, others, self._allowed):
             return None
         if needs_proof:
             return next(self._accepted_pods([index]))

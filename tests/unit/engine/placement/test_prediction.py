@@ -8,8 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from springtide.engine.placement.guarantee import always_fit, packing_key
+from springtide.engine.placement.guarantee import packing_key
 from springtide.engine.placement.prediction import CYCLES_MAX, Prediction, SchedulerPredictor
+from springtide.engine.placement.room_bounds import always_fit
 from springtide.model.overlay import Overlay
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.prediction import scoring_input
