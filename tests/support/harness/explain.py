@@ -6,6 +6,7 @@ from springtide.engine.explain.explanation import ExplainInput, PodExplanation, 
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.result import Placement
 from springtide.engine.placement.tables import ClassTables
+from springtide.model.disruption import DisruptionBudget
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
@@ -25,8 +26,14 @@ class ExplainCluster:
         *,
         groups: Sequence[NodeGroup] = (),
         pending: Sequence[Pod] = (),
+        budgets: Sequence[DisruptionBudget] = (),
     ) -> None:
-        decoded = DecodedInput(nodes=tuple(nodes), pods=(*placed, *pending), groups=tuple(groups))
+        decoded = DecodedInput(
+            nodes=tuple(nodes),
+            pods=(*placed, *pending),
+            groups=tuple(groups),
+            budgets=tuple(budgets),
+        )
         with open_cluster_state(
             decoded, policies=PlacementPolicies(), calls=None, clock=FixedClock()
         ) as state:

@@ -49,7 +49,7 @@ from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.scaleup.quotas import QuotaAllowance, build_tracker, shared_quotas
 from springtide.engine.scaleup.volume_causes import volume_cause
 from springtide.engine.scheduler.framework.dynamic_resources import DynamicResources
-from springtide.engine.scheduler.preemption import EvictablePods
+from springtide.engine.scheduler.preemption import EvictablePods, NodeVictims
 from springtide.engine.scheduler.preemption.pods_by_node import PodsByNode
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.node_group import NodeGroup
@@ -142,8 +142,11 @@ def with_templates(inputs: ExplainInput, pods: Iterable[Pod]) -> ExplainInput:
     return replace(inputs, templates=templates)
 
 
-def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
-    """Explain whether a pod fits. Scheduling gates only produce a suggestion."""
+def explain(pod: Pod, scene: ExplainInput, preempted: NodeVictims | None = None) -> PodExplanation:
+    """Explain whether a pod fits. Scheduling gates only produce a suggestion.
+
+    `preempted` are the victims that kube-scheduler would choose for the pod.
+    """
     tables, pod_class = scene.tables, scene.classifier.classify(pod)
     residents, causes = scene.evictable.residents, scene.device_causes
     fitting = confirmed_rows(tables, pod_class).tolist()
@@ -179,7 +182,7 @@ def explain(pod: Pod, scene: ExplainInput) -> PodExplanation:
         evaluated = pod_class
         templates = evaluate_templates([pod_class], scene.groups, tables, scene.overlay)
     results = evaluate_groups(evaluated, scene.groups, templates, scene.allowances)
-    changes = list(_changes(pod, trial, results, scene))
+    changes = list(_changes(pod, trial, results, scene, preempted))
     return replace(explanation, groups=tuple(results), changes=smallest_first(changes))
 
 
@@ -261,7 +264,11 @@ def _gates(pod: Pod, node: str) -> Iterator[SuggestedChange]:
 
 
 def _changes(
-    pod: Pod, trial: PodTrial, results: Sequence[NewNodeResult], inputs: ExplainInput
+    pod: Pod,
+    trial: PodTrial,
+    results: Sequence[NewNodeResult],
+    inputs: ExplainInput,
+    preempted: NodeVictims | None,
 ) -> Iterator[SuggestedChange]:
     tables, overlay, evictable = inputs.tables, inputs.overlay, inputs.evictable
     yield from suggest_scale_ups(results, inputs.price_of)
@@ -275,10 +282,10 @@ def _changes(
     yield from suggest_foreign_relaxation(pod, trial, evictable.residents, overlay)
     if inputs.move_search is not None and device_resource(pod_class):
         yield from inputs.move_search().suggest(pod)
-    lower = list(suggest_preemption(pod, pod_class, tables, overlay=overlay, evictable=evictable))
-    yield from lower or release_devices(
-        pod_class, rejected, tables, overlay=overlay, evictable=evictable
+    lower = list(
+        suggest_preemption(pod, pod_class, tables, evictable=evictable, preempted=preempted)
     )
+    yield from lower or release_devices(pod_class, rejected, tables, evictable=evictable)
     if all(result.rejection is not None for result in results):
         yield from _on_new_nodes(pod, results, inputs)
 

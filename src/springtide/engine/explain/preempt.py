@@ -1,15 +1,14 @@
-"""Suggests pods to evict, taking devices into account.
+"""Suggests pods to evict: those that kube-scheduler preempts, or else those that the extender would.
 
-kube-scheduler's preemption ignores shared devices. This module runs the same victim selection with
-device filters included, on a bounded number of nodes. No victim in a result can be spared.
+The search covers a bounded number of nodes. No victim in a result can be spared.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
 from heapq import merge
-from itertools import accumulate, islice
+from itertools import islice
 from typing import Final
 
-import numpy as np
+from msgspec.structs import replace
 
 from springtide.base.formatting import pluralize
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
@@ -17,21 +16,20 @@ from springtide.engine.explain.units import join_truncated
 from springtide.engine.placement.account import Account
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.tables import ClassTables
+from springtide.engine.placement.victim_search import NodeTrial, is_evictable
 from springtide.engine.scaleup.causes import device_holders
-from springtide.engine.scheduler.framework.framework import PASSES, FilterResults
-from springtide.engine.scheduler.framework.node_resources_fit import NodeResourcesFit
 from springtide.engine.scheduler.preemption import EvictablePods, NodeVictims
-from springtide.engine.scheduler.preemption.victims import find_victims
-from springtide.model.columns import Rows
-from springtide.model.overlay import Overlay
+from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 
 ROWS_MAX: Final = 100
 """Maximum nodes to try; equals kube-scheduler's minCandidateNodesAbsolute."""
 DEPENDENT_ROWS_MAX: Final = 20
-"""The lower limit for nodes that affect each other and must be tried one at a time."""
-_REJECTS: Final = PASSES + 1
+"""The lower limit for nodes that affect each other, whose trials cost more."""
+
+_Removable = Sequence[tuple[int, list[Pod]]]
+"""Rows, with the pods that may go."""
 
 
 def suggest_preemption(
@@ -39,15 +37,20 @@ def suggest_preemption(
     pod_class: PodClass,
     tables: ClassTables,
     *,
-    overlay: Overlay,
     evictable: EvictablePods,
+    preempted: NodeVictims | None,
 ) -> Iterator[SuggestedChange]:
-    """Yield the fewest lower-priority pods whose eviction makes the pod fit."""
-    rows = _candidate_rows(pod, pod_class, tables, evictable)
-    lower = [(row, evictable.residents.below(pod.spec.priority, row)) for row in rows]
-    best = _fewest(lower, _DeviceAwareFilter(tables, pod_class, overlay), evictable)
-    if best is not None:
-        yield _change(pod, best, tables.ledger.names[best.row])
+    """Yield lower-priority pods whose eviction makes the pod fit.
+
+    kube-scheduler's dry run has `preempted` some pods. It sees no devices, so they may not be enough.
+    """
+    victims = preempted if preempted and _is_enough(preempted, pod_class, tables) else None
+    if victims is None:
+        rows = _candidate_rows(pod, pod_class, tables, evictable)
+        lower = [(row, evictable.residents.below(pod.spec.priority, row)) for row in rows]
+        victims = _fewest(lower, pod_class, tables, evictable.budget_index)
+    if victims is not None:
+        yield _change(pod, victims, tables.ledger.names[victims.row])
 
 
 def release_devices(
@@ -55,7 +58,6 @@ def release_devices(
     rejected: Mapping[Rejection, Sequence[int]],
     tables: ClassTables,
     *,
-    overlay: Overlay,
     evictable: EvictablePods,
 ) -> Iterator[SuggestedChange]:
     """Yield the fewest device holders, of any priority, whose removal makes the pod fit."""
@@ -65,8 +67,8 @@ def release_devices(
         for rejection, rows in rejected.items()
     )
     holders = merge(*by_rejection, key=lambda entry: ledger.names[entry[0]])
-    evaluator = _DeviceAwareFilter(tables, pod_class, overlay)
-    best = _fewest(list(islice(holders, DEPENDENT_ROWS_MAX)), evaluator, evictable)
+    removable = list(islice(holders, DEPENDENT_ROWS_MAX))
+    best = _fewest(removable, pod_class, tables, evictable.budget_index)
     if best is not None:
         node = ledger.names[best.row]
         budgets = (
@@ -92,33 +94,33 @@ def _candidate_rows(
     return candidates
 
 
+def _is_enough(victims: NodeVictims, pod_class: PodClass, tables: ClassTables) -> bool:
+    with NodeTrial(tables, pod_class, victims.row) as trial:
+        return trial.place(victims.pods) is not None
+
+
 def _fewest(
-    removable: list[tuple[int, list[Pod]]],
-    evaluator: "_DeviceAwareFilter",
-    evictable: EvictablePods,
+    removable: _Removable, pod_class: PodClass, tables: ClassTables, budgets: EvictionBudgets
 ) -> NodeVictims | None:
-    """Return the cheapest victims; of equal ones, the first. The most promising rows go first."""
-    bounds = sorted(
-        (evaluator.least_cost(row, pods), index) for index, (row, pods) in enumerate(removable)
-    )
-    best, best_rank, count = None, None, 1
-    while bounds:
-        indexes, bounds = [index for _, index in bounds[:count]], bounds[count:]
-        group = [removable[index] for index in indexes]
-        results = find_victims(evaluator, group, budgets=evictable.budget_index)
-        for index, victims in zip(indexes, results, strict=True):
-            if isinstance(victims, NodeVictims) and victims.pods:
-                rank = _cost(victims), index
-                if best_rank is None or rank < best_rank:
-                    best, best_rank = victims, rank
-        bounds = [bound for bound in bounds if best_rank is None or bound < best_rank]
-        count *= 4 if bounds and evaluator.is_by_row else 1
-    return best
+    """Return the extender's victims. Where it finds none, a person can still stop other pods."""
 
+    def search(candidates: _Removable, limits: EvictionBudgets) -> NodeVictims | None:
+        best = None
+        for row, pods in candidates:
+            with NodeTrial(tables, pod_class, row) as trial:
+                best = trial.smallest(pods, limits, best)
+        return best
 
-def _cost(victims: NodeVictims) -> tuple[int, int, int]:
-    """Rank by victim count, then budget violations, then highest priority."""
-    return len(victims.pods), victims.broken, max(pod.spec.priority for pod in victims.pods)
+    evictable = [(row, list(filter(is_evictable, pods))) for row, pods in removable]
+    victims = search(evictable, budgets)
+    if victims is None:
+        mixed = [(row, pods) for row, pods in removable if not all(map(is_evictable, pods))]
+        victims = search(mixed, budgets)
+    if victims is None:
+        protected = [(row, pods) for row, pods in removable if budgets.permitted(pods) != pods]
+        if victims := search(protected, EvictionBudgets()):
+            return replace(victims, broken=len(victims.pods) - len(budgets.permitted(victims.pods)))
+    return victims
 
 
 def _change(pod: Pod, victims: NodeVictims, node: str) -> SuggestedChange:
@@ -138,50 +140,3 @@ def _change(pod: Pod, victims: NodeVictims, node: str) -> SuggestedChange:
         pods=pods,
         size=float(len(pods)),
     )
-
-
-class _DeviceAwareFilter:
-    """A `VictimFilter` that runs all filter plugins and device checks."""
-
-    def __init__(self, tables: ClassTables, pod_class: PodClass, overlay: Overlay) -> None:
-        self.overlay = overlay
-        self._tables = tables
-        self._class = pod_class
-
-    @property
-    def is_by_row(self) -> bool:
-        """Return whether rows can be evaluated independently."""
-        table = self._tables.table(self._class)
-        prepared = table.prepared
-        if prepared is None or table.requests != self._class.device_requests:
-            # A limiting quota depends on usage on all nodes.
-            return prepared is None
-        return prepared.is_row_local and not prepared.cluster_checks
-
-    def least_cost(self, row: int, pods: Sequence[Pod]) -> tuple[int, int, int]:
-        """Return a lower bound on the `_cost` of a row's victims among these pods."""
-        ledger, count = self.overlay.ledger, 1
-        result = self._tables.place(self._class, row)
-        if isinstance(result, Rejection) and result.rule == NodeResourcesFit.name:
-            requested, free = dict(self._class.amounts), ledger.resources.free(row)
-            held = [dict(ledger.holdings[pod.uid].amounts) for pod in pods]
-            for name in result.short_resources:
-                freed = accumulate(sorted((each.get(name, 0) for each in held), reverse=True))
-                shortage = requested[name] - free.get(name, 0)
-                count = max(count, 1 + sum(amount < shortage for amount in freed))
-        return count, 0, min((pod.spec.priority for pod in pods), default=0)
-
-    def filter_rows(self, rows: Rows) -> FilterResults:
-        fits = [self._tables.fit(self._class, row) for row in rows.tolist()]
-        rejected = np.array([placement is None for placement in fits], np.bool_)
-        return FilterResults(
-            rule=np.where(rejected, _REJECTS, PASSES).astype(np.uint8),
-            detail=rows.astype(np.uint64),
-            unresolvable=np.zeros(len(rows), np.bool_),
-        )
-
-    def rejection_at(self, results: FilterResults, index: int) -> Rejection | None:
-        """Return the rejection at `index`, or None if the row passes."""
-        if results.rule[index] == PASSES:
-            return None
-        return self._tables.rejection(self._class, int(results.detail[index]))

@@ -6,6 +6,7 @@ from math import inf
 from springtide.engine.extender.allocations import AllocationStore
 from springtide.engine.extender.reservations import PodTracker
 from springtide.engine.extender.settings import DeviceSchedulerSettings
+from springtide.engine.placement.victim_search import is_evictable
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.model.pod import Pod
 
@@ -52,7 +53,7 @@ class EvictionPolicy:
             if pod is not None
             and pod.spec.priority < preemptor.spec.priority
             and pod.uid not in self._leaving_since
-            and not (pod.is_daemon or pod.is_mirror or pod.gang_links)
+            and is_evictable(pod)
         ]
 
     def leaving(self, node: str, also: Collection[str]) -> list[str]:

@@ -22,9 +22,9 @@ from springtide.engine.extender.commands import (
 from springtide.engine.extender.eviction_policy import EvictionPolicy
 from springtide.engine.extender.nominations import Nomination, Nominations
 from springtide.engine.extender.retries import PodRetries
-from springtide.engine.extender.victim_search import NodeTrial, fewest
 from springtide.engine.placement.device_classes import DeviceClassifier
 from springtide.engine.placement.tables import ClassTables
+from springtide.engine.placement.victim_search import NodeTrial
 from springtide.engine.scheduler.preemption.victims import NodeVictims
 from springtide.model.pod import Pod
 
@@ -222,17 +222,16 @@ class DevicePreemption:
 
     def _search(self, search: _Search, nodes: Sequence[str]) -> NodeVictims | None:
         """Return the best victims among the nodes that one tick has time for."""
-        candidates: list[NodeVictims] = []
+        best: NodeVictims | None = None
         limit = self._steps + STEPS_PER_TICK
         while search.position < len(nodes) and self._steps < limit:
             node = nodes[search.position]
             search.position += 1
             pods = self._policy.evictable(search.pod, node)
             with self._trial(search.pod, node) as trial:
-                if victims := trial.smallest(pods, self._policy.budgets):
-                    candidates.append(victims)
+                best = trial.smallest(pods, self._policy.budgets, best)
             self._steps += 1 + trial.steps + len(pods) // _PODS_PER_STEP
-        return fewest(candidates)
+        return best
 
     def _nominate(self, pod: Pod, victims: NodeVictims, now_s: float) -> Commands:
         node = self._ledger.names[victims.row]

@@ -26,7 +26,7 @@ from springtide.engine.scaleup.estimation_context import (
     with_rejections,
 )
 from springtide.engine.scaleup.estimator import NodeEstimate, estimate
-from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message
+from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling
 from springtide.engine.scaleup.inputs import CandidateGroup, ScaleUpInput, build_limiter
 from springtide.engine.scaleup.limits import EstimationLimiter, EstimationThreshold
 from springtide.engine.scaleup.min_size import CLUSTER_FULL
@@ -260,9 +260,9 @@ class GroupEvaluator:
             batch,
             results,
             self._tables.histogram(pod_class, below=self._existing),
-            message=failed_scheduling_message(
+            message=failed_scheduling(
                 batch.first, pod_class, tables=self._tables, existing=existing
-            ),
+            ).message,
             shortages=self._shortages(pod_class),
         )
         return replace(explained, causes=tuple(sorted(self._causes(pod_class))))

@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Hashable, Iterable
 from functools import cache, cached_property
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -21,7 +22,11 @@ from springtide.engine.explain.explanation import (
 )
 from springtide.engine.explain.moves import MoveSearch, device_resource
 from springtide.engine.placement.classes import PodClass
-from springtide.engine.scaleup.failed_scheduling import ExistingRows, failed_scheduling_message
+from springtide.engine.scaleup.failed_scheduling import (
+    ExistingRows,
+    FailedScheduling,
+    failed_scheduling,
+)
 from springtide.engine.scaleup.volume_causes import VOLUME_PLUGINS, volume_advice
 from springtide.engine.scheduler.framework.inter_pod_affinity import ANTI_AFFINITY_MISMATCH
 from springtide.model.overlay import Overlay
@@ -39,6 +44,8 @@ from springtide.state.reporting.upcoming import describe_awaited
 from springtide.state.scale_down import scale_down_input
 from springtide.state.timeline.device_plugins import plugin_warnings
 from springtide.wire.documents import DecodedInput
+
+_NOT_FAILED: Final = FailedScheduling("")
 
 
 class PodExplainer:
@@ -142,20 +149,19 @@ class PodExplainer:
         )
 
     def _explain_uncached(self, selected: SelectedPod, inputs: ExplainInput) -> ClassExplanation:
-        explanation = explain(selected.pod, inputs)
-        state = self._state
-        obstacle, message = None, ""
+        failed = self._failed_scheduling(selected.pod) if inputs.searches else _NOT_FAILED
+        explanation = explain(selected.pod, inputs, failed.victims)
+        state, obstacle = self._state, None
         if not explanation.fits:
             obstacle = find_obstacle(selected.pod, explanation, inputs, self._owners)
             # The dry runs have discarded the rejections that only exact placement finds.
             confirmed_rows(state.tables, explanation.pod_class)
-            message = self._message(selected.pod, explanation) if inputs.searches else ""
         composed = compose_explanation(
             selected.pod,
             explanation,
             tables=state.tables,
             pools=self._pools,
-            message=message,
+            message=failed.message,
             remedy=_invalid_request_remedy(explanation.pod_class)
             or webhook_remedy(selected.pod, state.device_models)
             or config_remedy(
@@ -227,15 +233,16 @@ class PodExplainer:
             or _missing_domain_remedy(pod_class, rejections)
         )
 
-    def _message(self, pod: Pod, explanation: PodExplanation) -> str:
+    def _failed_scheduling(self, pod: Pod) -> FailedScheduling:
+        tables, pod_class = self._state.tables, self._state.classifier.classify(pod)
+        if len(confirmed_rows(tables, pod_class)):
+            return _NOT_FAILED
         existing = ExistingRows(
             overlay=self._overlay,
             below=self._overlay.ledger.count,
             evictable=self._state.snapshot.evictable,
         )
-        return failed_scheduling_message(
-            pod, explanation.pod_class, tables=self._state.tables, existing=existing
-        )
+        return failed_scheduling(pod, pod_class, tables=tables, existing=existing)
 
 
 def _missing_domain_remedy(pod_class: PodClass, rejections: Iterable[Rejection]) -> str:

@@ -6,14 +6,13 @@ rest are victims. Independent rows are processed in lockstep.
 """
 
 from collections.abc import Iterator, Sequence
-from typing import Protocol
 
 import msgspec
 import numpy as np
 
 from springtide.engine.scheduler.framework.framework import PASSES, FilterResults
+from springtide.engine.scheduler.framework.nominated import FilterRunner
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets, split_by_violation
-from springtide.model.columns import Rows
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -21,23 +20,6 @@ from springtide.model.rejection import Rejection
 
 # Sorts after any RFC 3339 timestamp.
 _NOT_STARTED = "~"
-
-
-class VictimFilter(Protocol):
-    """Filters rows for one pod on an overlay that changes between calls."""
-
-    @property
-    def overlay(self) -> Overlay:
-        """Return the overlay under evaluation."""
-        ...
-
-    def filter_rows(self, rows: Rows) -> FilterResults:
-        """Filter rows in their current state."""
-        ...
-
-    def rejection_at(self, results: FilterResults, index: int) -> Rejection | None:
-        """Return the rejection at `index`, or None if the row passes."""
-        ...
 
 
 class NodeVictims(msgspec.Struct, frozen=True, kw_only=True):
@@ -59,7 +41,7 @@ def importance(pod: Pod) -> tuple[int, str]:
 
 
 def find_victims(
-    runner: VictimFilter,
+    runner: FilterRunner,
     lower: Sequence[tuple[int, Sequence[Pod]]],
     *,
     budgets: EvictionBudgets,
@@ -89,7 +71,7 @@ def find_victims(
     ]
 
 
-def _evaluate(runner: VictimFilter, trials: Sequence["_NodeDryRun"]) -> FilterResults:
+def _evaluate(runner: FilterRunner, trials: Sequence["_NodeDryRun"]) -> FilterResults:
     return runner.filter_rows(np.array([trial.row for trial in trials], np.intp))
 
 

@@ -1,33 +1,44 @@
-"""Finds the smallest set of pods whose eviction makes a pod's devices fit on one node.
+"""Finds the fewest pods whose eviction makes a pod fit one node, for the extender and for `why`.
 
 The pods on as few cards as possible form a pool. In each pool a greedy pass finds a set from which no
 pod can be spared, and subsets up to that size are then enumerated. The work is bounded, so on a very
 crowded node the result may be the greedy set.
+
+kube-scheduler's own preemption, in `scheduler/preemption`, sees no shared device, and takes the
+least important pods however many they are.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
-from itertools import combinations, islice
+from itertools import accumulate, combinations, compress, islice
 from typing import Final, Self
 
+from springtide.engine.placement.account import Account
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.result import Placement
 from springtide.engine.placement.tables import ClassTables
+from springtide.engine.scheduler.framework.node_resources_fit import NodeResourcesFit
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.engine.scheduler.preemption.node_selection import best_candidate
 from springtide.engine.scheduler.preemption.victims import NodeVictims, importance
 from springtide.model.device import DeviceShare
 from springtide.model.ledger import Holding
 from springtide.model.pod import Pod
+from springtide.model.rejection import Rejection
 
 STEPS_PER_NODE: Final = 256
 POOLS_MAX: Final = 16
+
+
+def is_evictable(pod: Pod) -> bool:
+    """Return whether the extender may evict a pod. These would come back, or stop a whole gang."""
+    return not (pod.is_daemon or pod.is_mirror or pod.gang_links)
 
 
 class NodeTrial:
     """One node without the pods that are `leaving` anyway. The ledger is restored on exit."""
 
     def __init__(
-        self, tables: ClassTables, pod_class: PodClass, row: int, leaving: Iterable[str]
+        self, tables: ClassTables, pod_class: PodClass, row: int, leaving: Iterable[str] = ()
     ) -> None:
         self._tables = tables
         self._ledger = tables.ledger
@@ -59,28 +70,81 @@ class NodeTrial:
         self._has_devices = True
         return placement
 
-    def smallest(self, pods: Sequence[Pod], budgets: EvictionBudgets) -> NodeVictims | None:
-        """Return the fewest of these pods that must go, or None if no permitted set is found."""
+    def smallest(
+        self, pods: Sequence[Pod], budgets: EvictionBudgets, best: NodeVictims | None
+    ) -> NodeVictims | None:
+        """Return the fewest of these pods that may and must go, or else the `best` of other nodes."""
+        if best is not None and len(best.pods) == 1:
+            # Only a less important pod can be a better victim.
+            rank = importance(best.pods[0])
+            pods = [pod for pod in pods if importance(pod) > rank]
         pods = [pod for pod in pods if budgets.permitted([pod])]
-        if not pods or not self.place(pods):
-            return None
-        pools = self._pools(sorted(pods, key=importance, reverse=True))
+        if not pods:
+            return best
+        pods.sort(key=importance, reverse=True)
+        size, holders = self._least_count(pods)
+        if size > len(pods) or _better(best, self._victims(pods[:size])) is best:
+            return best
+        if holders and self.place(holders):
+            pools = [holders]
+        elif len(holders) < len(pods) and self.place(pods):
+            pools = self._pools(pods)
+        else:
+            return best
+        size_max = len(pods) if best is None else len(best.pods)
+        for solution in self._solutions(pools, budgets, range(size, size_max + 1)):
+            best = _better(best, self._victims(solution))
+        return best
+
+    def _solutions(
+        self, pools: list[list[Pod]], budgets: EvictionBudgets, sizes: range
+    ) -> list[Sequence[Pod]]:
+        """Return each pool's greedy set, and the subsets of the least of these sizes that is enough."""
         solutions: list[Sequence[Pod]] = []
+        open_pools = []
         for pool in pools:
-            if (self.steps < STEPS_PER_NODE or not solutions) and (
-                victims := self._greedy(pool, budgets)
-            ):
+            is_due = self.steps < STEPS_PER_NODE or not solutions
+            victims = self._greedy(pool, budgets) if is_due else ()
+            if victims:
                 solutions.append(victims)
-        size = 1
-        while size <= min(map(len, solutions), default=len(pods)):
-            solutions += [subset for pool in pools if (subset := self._first(pool, size, budgets))]
-            size += 1
-        return fewest(
-            [
-                NodeVictims(row=self._row, pods=tuple(sorted(subset, key=importance)), broken=0)
-                for subset in solutions
-            ]
-        )
+            # A pool that can spare no pod has no other subset that is enough.
+            if len(victims) < len(pool):
+                open_pools.append(pool)
+        for size in sizes:
+            if any(len(solution) < size for solution in solutions):
+                break
+            solutions += filter(None, (self._first(pool, size, budgets) for pool in open_pools))
+        return solutions
+
+    def _victims(self, pods: Sequence[Pod]) -> NodeVictims:
+        return NodeVictims(row=self._row, pods=tuple(sorted(pods, key=importance)), broken=0)
+
+    def _least_count(self, pods: list[Pod]) -> tuple[int, list[Pod]]:
+        """Return how many pods must go at least, and those that hold the amounts that are missing."""
+        count, uids = 1, set[str]()
+        for missing, held in self._shortages(pods):
+            freed = accumulate(sorted(held, reverse=True))
+            count = max(count, 1 + sum(amount < missing for amount in freed))
+            uids.update(pod.uid for pod in compress(pods, held))
+        return count, [pod for pod in pods if pod.uid in uids]
+
+    def _shortages(self, pods: list[Pod]) -> Iterator[tuple[int, list[int]]]:
+        """Yield what the node lacks of each resource, with each pod's part. Shares have no sum."""
+        if self._pod_class.device_requests:
+            return
+        self._remove_only(self._leaving)
+        account, row = Account(self._tables, self._pod_class), self._row
+        holdings = [self._ledger.holdings[pod.uid] for pod in pods]
+        result = self._tables.place(self._pod_class, row)
+        if isinstance(result, Rejection) and result.rule == NodeResourcesFit.name:
+            free = self._ledger.resources.free(row)
+            for name in result.short_resources:
+                held = [dict(holding.amounts).get(name, 0) for holding in holdings]
+                yield account.requested[name] - free.get(name, 0), held
+        shortfall = account.shortfall(row)
+        if shortfall and (name := shortfall.resource) in account.requested:
+            held = [sum(len(c.allocation.devices) for c in item.device_claims) for item in holdings]
+            yield account.requested[name] - int(account.free(name, [row])[0]), held
 
     def _pools(self, pods: list[Pod]) -> list[list[Pod]]:
         """Return the pods of each smallest combination of cards that is enough."""
@@ -140,7 +204,8 @@ class NodeTrial:
             self._removed[uid] = self._ledger.release(uid)
 
 
-def fewest(candidates: Sequence[NodeVictims]) -> NodeVictims | None:
-    """Return the smallest set; kube-scheduler's criteria break ties."""
-    size = min((len(item.pods) for item in candidates), default=0)
-    return best_candidate(item for item in candidates if len(item.pods) == size) if size else None
+def _better(best: NodeVictims | None, other: NodeVictims) -> NodeVictims:
+    """Return the smaller set; kube-scheduler's criteria break ties, and then `best` wins."""
+    if best is None or len(other.pods) < len(best.pods):
+        return other
+    return best if len(best.pods) < len(other.pods) else best_candidate([best, other])
