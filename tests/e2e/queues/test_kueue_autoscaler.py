@@ -60,8 +60,6 @@ def test_only_admitted_jobs_get_nodes_and_only_those_of_their_flavor(tmp_path, c
             return code, " ".join(capsys.readouterr().out.split())
 
         monkeypatch.setenv("KUBECONFIG", str(plane.kubeconfig("admin")))
-        # With a pipe as its input, a command would read that instead of the cluster.
-        monkeypatch.setattr("sys.stdin.isatty", lambda: True)
         manifest = str(sandbox.write("job.yaml", job("small", "q", 1, 4)))
         code, text = check("why", "-A", "-f", manifest, f"--groups={groups}")
         assert (code, "(1 pod of 4 GPUs) starts after adding 1 node to b:" in text) == (1, True), (

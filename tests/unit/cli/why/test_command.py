@@ -98,7 +98,7 @@ def test_reads_piped_standard_input() -> None:
     piped = (EXAMPLES / "warm-group" / "cluster.json").read_bytes()
 
     process = subprocess.run(
-        [sys.executable, "-m", "springtide", "why", "team-b/big-0", "-o", "name"],
+        [sys.executable, "-m", "springtide", "why", "team-b/big-0", "-f", "-", "-o", "name"],
         input=piped,
         capture_output=True,
         check=False,
