@@ -105,7 +105,8 @@ class Bed(FullStack):
         with ThreadPoolExecutor() as pool:
             list(pool.map(partial(self.kill, sig=signal.SIGTERM), SERVERS))
             old = {self._pod(server)["metadata"]["name"] for server in SERVERS}
-            self.cluster.helm("upgrade", "springtide", CHART, "--reset-then-reuse-values")
+            values = ("--reset-then-reuse-values", "--set=image.tag=upgraded")
+            self.cluster.helm("upgrade", "springtide", CHART, *values)
             eventually(
                 lambda: self.cluster.get(f"{self.cluster.core}/pods")["items"],
                 lambda pods: old.isdisjoint(pod["metadata"]["name"] for pod in pods),
