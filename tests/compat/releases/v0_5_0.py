@@ -143,7 +143,7 @@ def checksum(workspace):
 
 
 def victim(workspace, *omitted):
-    """`chat-1` restarts. `followsVictims` says how to read the others' IDs, which give its rank."""
+    """`chat-1` restarts, and keeps its rank."""
     with fake_cluster(workspace, objects_of("victim", omitted)) as cluster:
         writers.restart_container(cluster, "chat-1")
         with run_member(workspace, FIXTURES, cluster, 1) as member:
