@@ -129,3 +129,8 @@ items:
           "evictedFor": "StatefulSet/serving-prod/chat", "queue": "default", "priority": 0, "minimum": 2,
           "ranks": [0, 1], "isStopped": true, "active": 1798363800, "created": "2026-12-26T22:00:00Z",
           "held": ["ip-10-42-5-31.ec2.internal", "ip-10-42-8-77.ec2.internal"]}}]}
+    recentEvictions: |
+      {"version": 1, "entries": [{
+        "time": "2026-12-27T09:05:00Z", "workload": "Job/research/bert-finetune",
+        "evictedFor": "StatefulSet/serving-prod/chat", "reason": "Preempt", "pods": 2,
+        "devices": 8, "resource": "nvidia.com/gpu", "lostDeviceHours": 4, "isAssumed": true}]}

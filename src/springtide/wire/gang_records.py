@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from springtide.model.gang import GANG_STATUS_CONFIG_MAP, VOLCANO_STATUS_CONFIG_MAP
 from springtide.wire.errors import MalformedObjectError
+from springtide.wire.gang_evictions import RECENT_KEY
 
 EVICTED_KEY: Final = "evicted"
 EVICTED_FIELD: Final = f"data.{EVICTED_KEY}"
@@ -67,8 +68,9 @@ class CacheEntry(msgspec.Struct, frozen=True, omit_defaults=True):
 class PublishedRecords(msgspec.Struct, frozen=True, omit_defaults=True):
     """Void from the Unix time `expires`, so that a scheduler that is gone holds no node.
 
-    `namespace` is that of the ConfigMap from which they were read. `gang run` also says until when
-    it `binds` the pods of that scheduler name itself, so that a reader need not take it for Volcano.
+    `gang run` also says until when it `binds` the pods of that scheduler name itself, so that a
+    reader need not take it for Volcano. The reader adds the `namespace` of the ConfigMap, and its
+    list of `recent` evictions as text, because only the web UI decodes that.
     """
 
     version: Literal[1]
@@ -77,6 +79,7 @@ class PublishedRecords(msgspec.Struct, frozen=True, omit_defaults=True):
     entries: tuple[CacheEntry, ...]
     namespace: str = ""
     binds: float = 0
+    recent: str = ""
 
 
 def rounded(unix_s: float) -> float:
@@ -121,7 +124,8 @@ def decode_published(config_map: Mapping[str, Any]) -> tuple[PublishedRecords, .
             "use the same release as the scheduler."
         )
         raise MalformedObjectError(EVICTED_FIELD, reason) from error
-    return (replace(records, namespace=str(config_map["metadata"].get("namespace"))),)
+    namespace = str(config_map["metadata"].get("namespace"))
+    return (replace(records, namespace=namespace, recent=str(data.get(RECENT_KEY, ""))),)
 
 
 def _fitting(entries: Iterable[CacheEntry], bytes_max: int) -> Iterator[CacheEntry]:

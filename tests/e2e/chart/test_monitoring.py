@@ -43,6 +43,7 @@ CASES = {
     "CapacityBufferRejected": ('springtide_autoscaler_problems{scope="CapacityBuffer"}', "0", "1"),
     "GangNoLeader": ("springtide_gang_leader", "1", "0"),
     "GangErrors": ('springtide_gang_errors_total{operation="bind"}', "0 3 9 9", "0+1"),
+    "InferenceWaiting": ('springtide_gang_inference_wait_seconds{namespace="ml"}', "8 stale 5 20 60 120 170 9", "0+60"),
     "DevicePodsPending": ('springtide_extender_device_pod_wait_seconds{namespace="ml"}', "0+60x17 120", "0+60"),
 }  # fmt: skip
 HEALTHY = {
@@ -179,6 +180,16 @@ def test_the_dashboard_counts_ready_replicas_that_are_no_target_as_draining(tmp_
     assert_samples(
         RULES, series, panel["targets"][0]["expr"], {'{hpa_target_name="chat"}': 1}, tmp_path
     )
+
+
+def test_training_that_waits_and_replicas_that_wait_briefly_raise_no_alert(tmp_path):
+    series = installation() | {
+        'springtide_gang_waiting_jobs{reason="NotEnoughResources"}': "5x30",
+        'springtide_gang_waiting_inference_pods{namespace="ml"}': "3x30",
+        'springtide_gang_inference_wait_seconds{namespace="ml"}': "20x30",
+    }
+
+    assert_ever_fired(RULES, series, [], tmp_path)
 
 
 def test_the_dashboard_queries_parse(tmp_path):

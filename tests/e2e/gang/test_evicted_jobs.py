@@ -3,15 +3,18 @@
 No API promises what these tests rely on, so the part `e2e-gang-jobs` also runs them on Kubernetes 1.30.
 """
 
+import json
+import signal
 import subprocess
-import sys
 
 import pytest
 
+from tests.e2e.support.extender_process import EXECUTABLE
 from tests.e2e.support.intercepting_proxy import RequestMatcher
 from tests.e2e.support.peak_pools import OPTIONS, peak_bed
 from tests.support.harness.polling import consistently, eventually
 from tests.support.harness.victim_owners import FAIL_JOB, IGNORE
+from tools.kubectl import find_kubectl
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(300)]
 
@@ -37,6 +40,53 @@ def kill_before_the_evictions(pool, matcher=UNTRACKED):
     held = pool.bed.proxy.hold(matcher)
     pool.serve(1)
     pool.bed.kill_at(held)
+
+
+def output(pool, *command):
+    kubeconfig = f"--kubeconfig={pool.plane.kubeconfig('admin')}"
+    return subprocess.run([*command, kubeconfig], check=True, capture_output=True, text=True).stdout
+
+
+def described(pool, name):
+    return output(pool, find_kubectl(), "describe", name, "-n", pool.name)
+
+
+def recent_evictions(pool):
+    status = json.loads(output(pool, EXECUTABLE, "gang", "status", "-o", "json"))
+    return [entry for entry in status["recentEvictions"] if f"/{pool.name}/" in entry["workload"]]
+
+
+def test_the_owner_hears_of_each_eviction_and_the_list_outlasts_a_kill(pool):
+    pool.train_job(2)
+    chat = f"Deployment/{pool.name}/chat"
+    pool.peak()
+    (first,) = eventually(lambda: recent_evictions(pool), bool)
+    pool.plane.stop("gang", sig=signal.SIGKILL)
+
+    pool.bed.start()
+    pool.peak()
+
+    entries = eventually(lambda: recent_evictions(pool), lambda found: len(found) == 2)
+    assert entries[1] == first
+    assert (first["evictedFor"], first["pods"], first["devices"]) == (chat, 2, 16)
+    assert described(pool, "job/train").count(f"with 16 nvidia.com/gpu for {chat}. Lost work") == 2
+    assert f"Job/{pool.name}/train" in output(pool, EXECUTABLE, "gang", "status")
+
+
+@pytest.mark.parametrize("kind", ["Deployment", "StatefulSet"])
+def test_an_evicted_service_hears_of_it(pool, kind):
+    selector = {"matchLabels": {"app": "train"}}
+    spec = {"replicas": 2, "selector": selector, "template": pool.template()}
+    path = f"/apis/apps/v1/namespaces/{pool.name}/{kind.lower()}s"
+    pool.add_nodes(2)
+    pool.plane.create(path, {"metadata": {"name": "train"}, "spec": spec})
+    eventually(pool.running, lambda pods: len(pods) == 2)
+
+    pool.begin_peak()
+
+    eventually(lambda: described(pool, f"{kind}/train"), lambda text: "Evicted 1 pod" in text)
+    assert "Lost work" not in described(pool, "pods")
+    pool.plane.request("DELETE", f"{path}/train")
 
 
 @pytest.mark.parametrize("exit_code", [143, 0])
@@ -104,6 +154,7 @@ def test_the_job_of_a_cron_job_survives(pool):
 
     pool.peak()
 
+    assert "Evicted 2 pods" in described(pool, "cronjob/train")
     assert counts(pool.finish()) == (2, 0)
 
 
@@ -272,8 +323,7 @@ def test_after_an_uninstall_no_pod_is_untracked(pool):
     kill_before_the_evictions(pool)
     pool.end_peak()
 
-    kubeconfig = f"--kubeconfig={pool.plane.kubeconfig('admin')}"
-    subprocess.run([sys.executable, "-m", "springtide", "cleanup", kubeconfig], check=True)
+    output(pool, EXECUTABLE, "cleanup")
 
     eventually(pool.untracked, [].__eq__)
     assert counts(pool.finish()) == (2, 0)

@@ -73,6 +73,13 @@ def wait_until_ray_runs(pool):
     assert (status["jobDeploymentStatus"], status.get("failed", 0)) == ("Running", 0)
 
 
+def told(pool):
+    """Return the kind and the uid of the object of each event about a preemption."""
+    path = f"/api/v1/namespaces/{pool.name}/events?fieldSelector=reason=Preempt"
+    objects = [event["involvedObject"] for event in pool.plane.request("GET", path)["items"]]
+    return [(item["kind"], item["uid"]) for item in objects]
+
+
 def is_marked(pool):
     return SUSPENDED_LABEL in pool.stored()["metadata"].get("labels", {})
 
@@ -84,6 +91,7 @@ def test_a_job_set_survives_without_a_restart(pool, exit_code):
 
     pool.peak()
 
+    assert told(pool) == [("JobSet", pool.stored()["metadata"]["uid"])]
     assert pool.finish()["succeeded"] == 2
     assert not pool.stored()["status"].get("restarts")
     assert not pool.warnings()
@@ -116,6 +124,7 @@ def test_a_ray_job_survives_and_a_later_apply_meets_no_conflict(pool, mode):
     wait_until_ray_runs(pool)
     assert not is_marked(pool)
     assert not pool.warnings()
+    assert told(pool) == [("RayJob", pool.stored()["metadata"]["uid"])]
     pool.apply("RayJob", spec)
     pool.apply("RayJob", spec | {"suspend": True})
 

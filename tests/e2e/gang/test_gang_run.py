@@ -148,7 +148,9 @@ def test_an_evicted_job_is_explained_and_returns_after_a_leader_change(cluster, 
     events = plane.request("GET", "/api/v1/events?fieldSelector=involvedObject.kind=PodGroup")[
         "items"
     ]
-    assert {"Scheduled", "Reclaim", "FailedScheduling"} <= {event["reason"] for event in events}
+    assert {"Scheduled", "FailedScheduling"} <= {event["reason"] for event in events}
+    events = plane.request("GET", "/api/v1/events?fieldSelector=reason=Reclaim")["items"]
+    assert {event["involvedObject"]["name"] for event in events} == {"train"}
     eventually(lambda: cluster.metric(name, "leader"), lambda value: value is not None)
 
 

@@ -58,6 +58,31 @@ def test_evicted_job_links_to_its_waiting_ranks(page, demo):
     expect(page.get_by_text("Incomplete")).to_have_count(0)
 
 
+@pytest.mark.parametrize("width", [1366, 390])
+def test_gangs_view_lists_the_recent_evictions(page, demo, width):
+    page.set_viewport_size({"width": width, "height": 900})
+    page.goto(f"{demo}#view=gangs")
+    panel = region(page, "Recent evictions")
+
+    expect(panel).to_contain_text("~ is assumed")
+    assert [row[1:] for row in rows(page, "Evicted workloads")] == [
+        ["research/bert-finetune Job", "serving-prod/chat StatefulSet", "Preempt", "2", "8", "~4"]
+    ]
+    assert panel.evaluate("(panel) => panel.scrollWidth <= panel.clientWidth")
+    assert Axe().run(page).response["violations"] == []
+
+
+def test_a_damaged_list_of_evictions_is_reported_and_spoils_nothing_else(page, serve, tmp_path):
+    objects = peak()
+    objects[RECORDS]["data"]["recentEvictions"] = "{"
+    (tmp_path / "cluster.json").write_bytes(dump(objects))
+    page.goto(f"{serve('damaged', tmp_path)}#view=gangs")
+
+    expect(region(page, "Recent evictions")).to_contain_text("cannot be read")
+    expect(region(page, "Ranks")).to_be_visible()
+    expect(page.get_by_text("Incomplete")).to_have_count(0)
+
+
 def test_markup_in_an_event_and_in_the_record_of_a_job_without_pods_is_text(page, serve, tmp_path):
     objects = peak(STATUS, *RANKS, "Job/bert-finetune")
     objects[EVENT]["message"] += MARKUP
@@ -69,4 +94,6 @@ def test_markup_in_an_event_and_in_the_record_of_a_job_without_pods_is_text(page
     expect(panel.get_by_text(MARKUP)).to_have_count(2)
     panel.get_by_role("link", name="research/bert-finetune").click()
     expect(region(page, "Ranks")).to_contain_text(MARKUP)
+    expect(region(page, "Recent evictions")).to_contain_text("img src=x")
+    expect(page.locator("img")).to_have_count(0)
     assert [row[1:] for row in rows(page, "Waiting ranks")] == [["No pod yet", n] for n in HOMES]

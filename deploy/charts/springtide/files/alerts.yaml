@@ -111,6 +111,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The gang scheduler has no leader, so gangs are not scheduled.
+      - alert: SpringtideInferenceWaiting
+        # A replica that only waits for its victims to end starts sooner.
+        expr: max by (namespace) (springtide_gang_inference_wait_seconds) > 180
+        for: 2m
+        labels: {severity: warning}
+        annotations:
+          summary: An inference pod in {{ $labels.namespace }} has waited {{ $value | humanizeDuration }} for devices.
       - alert: SpringtideGangErrors
         expr: sum by (operation) (rate(springtide_gang_errors_total[5m])) > 0
         for: 15m

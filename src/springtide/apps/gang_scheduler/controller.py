@@ -7,7 +7,7 @@ bound or gone. A slow watch or a lost response therefore cannot cause a chip to 
 import asyncio
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Hashable, Iterable, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from typing import Final, Never
@@ -15,9 +15,11 @@ from typing import Final, Never
 from springtide.apps.gang_scheduler.absent_workloads import AbsentWorkloads
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.apps.gang_scheduler.deletion_costs import CostWriter
+from springtide.apps.gang_scheduler.eviction_log import OPEN_S_MAX, EvictionLog
 from springtide.apps.gang_scheduler.evictor import Evictor
 from springtide.apps.gang_scheduler.fault_store import FaultStore
 from springtide.apps.gang_scheduler.job_tracking import spared_pods
+from springtide.apps.gang_scheduler.owners import group_or_pod, users_object
 from springtide.apps.gang_scheduler.planner import Decisions, GangPlanner, PlannedBind
 from springtide.apps.gang_scheduler.pre_pulls import PrePuller
 from springtide.apps.gang_scheduler.scale_up_events import ScaleUpEvents
@@ -28,8 +30,7 @@ from springtide.apps.gang_scheduler.suspensions import Resumptions
 from springtide.edge.cluster import ClusterError, MetadataPatch
 from springtide.edge.json_log import log_exception
 from springtide.engine.gang_scheduler.partial_gangs import FIRST_BIND_ANNOTATION
-from springtide.model.event import RecordEvent
-from springtide.model.gang import GangApi
+from springtide.model.event import ObjectReference, RecordEvent
 from springtide.model.gang_job import Eviction, Job
 from springtide.model.pod import Pod
 from springtide.runtime.events import BACKLOG_MAX, EventRecorder
@@ -42,8 +43,9 @@ PAUSE_S_MIN: Final = 0.05
 IDLE_S_MAX: Final = 30.0
 RETRY_S: Final = 2.0
 REQUESTS_MAX: Final = 32
+_OWNER_READS_MAX: Final = 4
 _EVICT: Final = "evict"
-_GROUP_VERSIONS: Final[dict[str, str]] = {GangApi.COSCHEDULING: "v1alpha1"}
+_TELL_OWNER: Final = "owner_event"
 
 
 class GangController(ABC):
@@ -55,7 +57,9 @@ class GangController(ABC):
         self.decisions = Decisions()
         self.unconfirmed: dict[str, PlannedBind] = {}
         self.requests = asyncio.Semaphore(REQUESTS_MAX)
-        self._store = StateStore(context, self.planner.scheduler.history)
+        self._owner_reads = asyncio.Semaphore(_OWNER_READS_MAX)
+        self._log = EvictionLog(context, self._tell_owner)
+        self._store = StateStore(context, self.planner.scheduler.history, self._log)
         self._absent = AbsentWorkloads(context, self.planner.scheduler.history)
         self._events = ScaleUpEvents(context)
         self._faults = FaultStore(context, self.planner.scheduler.history)
@@ -66,9 +70,7 @@ class GangController(ABC):
         self._start_times = StartTimes(context.settings.config.previous_node_ttl_s)
         self._costs = CostWriter(context)
         self._victims = SucceededVictims(context, self._record_event)
-        self._evictor = Evictor(
-            context, lambda job, text: self.record(job, "EvictionEndsJob", text)
-        )
+        self._evictor = Evictor(context, self._tell_owner)
         self._resumptions = Resumptions(context)
         self._group = asyncio.TaskGroup()
         self._running: set[tuple[str, Hashable]] = set()
@@ -96,6 +98,12 @@ class GangController(ABC):
 
     async def run(self) -> Never:
         """Schedule until cancelled."""
+        try:
+            await self._run()
+        finally:
+            self.context.metrics.clear_gauges()
+
+    async def _run(self) -> Never:
         context, clock = self.context, self.context.clock
         context.informers.on_pod = self._victims.on_pod
         await self._store.restore_cache()
@@ -144,11 +152,20 @@ class GangController(ABC):
             if (eviction.task.pod.uid, eviction.is_forced) not in self._evictor.evicted:
                 by_job[eviction.job].append(eviction)
         for key, victims in by_job.items():
-            self.start(_EVICT, key, partial(self._evict, self.decisions.jobs[key], victims))
+            self.start(_EVICT, key, partial(self._evict, self.decisions.jobs, key, victims))
 
     async def finish_evictions(self) -> None:
         """Wait until no eviction is under way."""
-        while any(operation == _EVICT for operation, _ in self._running):  # noqa: ASYNC110 - rare
+        await self._finish(_EVICT)
+
+    async def publish_evictions(self) -> None:
+        """Store the last evictions and tell their owners, before a shutdown."""
+        self._log.close_older(0)
+        await self._store.save_log()
+        await self._finish(_TELL_OWNER)
+
+    async def _finish(self, operation: str) -> None:
+        while any(name == operation for name, _ in self._running):  # noqa: ASYNC110 - rare
             await asyncio.sleep(PAUSE_S_MIN)
 
     def annotate(self, pod: Pod, key: str, value: str | None) -> None:
@@ -159,21 +176,22 @@ class GangController(ABC):
 
     def record(self, job: Job, reason: str, message: str, *, is_warning: bool = True) -> None:
         """Log a decision, and record it as an event on the PodGroup or else on a pod."""
-        group = job.group if job.group and job.group.uid else None
-        subject = group or (*job.pending, *job.tasks, *job.terminating, *job.failed)[0].pod
-        event = RecordEvent(
-            kind="PodGroup" if group else "Pod",
-            api_version=f"{group.api}/{_GROUP_VERSIONS.get(group.api, 'v1beta1')}"
-            if group
-            else "v1",
-            uid=subject.uid,
-            namespace=subject.namespace,
-            name=subject.name,
-            reason=reason,
-            message=message,
-            is_warning=is_warning,
-        )
+        pod = (*job.pending, *job.tasks, *job.terminating, *job.failed)[0].pod
+        event = _event(group_or_pod(job, pod), reason, message, is_warning=is_warning)
         self._record_event(job.key, event)
+
+    def _tell_owner(self, job: Job, pod: Pod, reason: str, message: str) -> None:
+        """Log a warning, and record it on the workload of an evicted pod, which outlasts the pod."""
+
+        async def tell() -> None:
+            async with self._owner_reads:
+                subject = await users_object(self.context, job, pod)
+            event = _event(subject, reason, message, is_warning=True)
+            await self._recorder.record(event, lambda call: call)
+
+        self.context.log("job", job=job.key, reason=reason, message=message)
+        if len(self._running) < BACKLOG_MAX:
+            self.start(_TELL_OWNER, (pod.uid, message), tell)
 
     def _record_event(self, job_key: str, event: RecordEvent) -> None:
         self.context.log("job", job=job_key, reason=event.reason, message=event.message)
@@ -262,6 +280,9 @@ class GangController(ABC):
             self.start("pre_pull", key, write)
 
     def _publish(self) -> None:
+        if not self._log.is_restored:
+            self.start("restore_evictions", "", self._log.restore)
+        self._log.close_older(OPEN_S_MAX)
         problems = (*self._events.problems, *self._costs.problems)
         for key in self._store.changes(self.decisions, problems):
             self.start("config_map", key, partial(self._store.write, key))
@@ -289,8 +310,29 @@ class GangController(ABC):
         for spared in spared_pods(self.decisions.untracked, self.decisions.jobs, evicted):
             self.start(_EVICT, spared.key, partial(self._evictor.track, spared))
 
-    async def _evict(self, job: Job, evictions: Sequence[Eviction]) -> None:
-        self.record(job, evictions[0].reason.value, f"Evicting pods: {evictions[0].message}")
+    async def _evict(
+        self, jobs: Mapping[str, Job], key: str, evictions: Sequence[Eviction]
+    ) -> None:
+        job = jobs[key]
+
+        def note(eviction: Eviction) -> None:
+            preemptor = jobs.get(eviction.preemptor)
+            self._log.note(job, eviction, preemptor.workload if preemptor else eviction.preemptor)
+
         if evictions[0].preemptor and job.minimum > 1:
             await self._store.save_preemptions()
-        await self._evictor.evict(job, evictions)
+        await self._evictor.evict(job, evictions, note)
+        self._log.close(key)
+
+
+def _event(subject: ObjectReference, reason: str, message: str, *, is_warning: bool) -> RecordEvent:
+    return RecordEvent(
+        kind=subject.kind,
+        api_version=subject.api_version,
+        uid=subject.uid,
+        namespace=subject.namespace,
+        name=subject.name,
+        reason=reason,
+        message=message,
+        is_warning=is_warning,
+    )

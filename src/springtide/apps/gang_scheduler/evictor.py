@@ -6,8 +6,11 @@ from contextlib import suppress
 from functools import partial
 from typing import Final, TypeVar
 
+from msgspec.structs import replace
+
 from springtide.apps.gang_scheduler import job_tracking, suspensions
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
+from springtide.apps.gang_scheduler.eviction_log import TellOwner
 from springtide.edge.cluster import (
     ClusterError,
     ConflictError,
@@ -30,19 +33,22 @@ REQUESTS_MAX: Final = 64
 
 
 class Evictor:
-    """`evicted` has the uid of each pod that is evicted, and whether that was by force.
+    """`evicted` has the uid of each pod that is evicted, and whether that was by force."""
 
-    `warn` gets a job, and why an eviction may end it for good.
-    """
-
-    def __init__(self, context: GangContext, warn: Callable[[Job, str], None]) -> None:
+    def __init__(self, context: GangContext, tell_owner: TellOwner) -> None:
         self.evicted: set[tuple[str, bool]] = set()
         self._context = context
-        self._warn = warn
+        self._tell_owner = tell_owner
         self._requests = asyncio.Semaphore(REQUESTS_MAX)
 
-    async def evict(self, job: Job, evictions: Sequence[Eviction]) -> None:
-        """Raises `ClusterError`, and can be repeated. `track` undoes what a failure leaves."""
+    async def evict(
+        self, job: Job, evictions: Sequence[Eviction], note: Callable[[Eviction], None]
+    ) -> None:
+        """Raises `ClusterError`, and can be repeated. `track` undoes what a failure leaves.
+
+        `note` gets each eviction that has taken effect, perhaps more than once.
+        """
+        warn = partial(self._tell_owner, job, evictions[0].task.pod, "EvictionEndsJob")
         owners = VictimOwners(self._context.informers.eviction_terms)
         pods = [eviction.task.pod for eviction in evictions]
         tracked = [item for item in evictions if job_tracking.is_job_pod(item.task.pod)]
@@ -58,23 +64,30 @@ class Evictor:
         # 2. Hide the end of every pod before any is evicted, because ranks crash when a peer leaves.
         try:
             if suspended:
-                await self._each(partial(suspensions.suspend, self._context), [suspended])
+                (is_new,) = await self._each(
+                    partial(suspensions.suspend, self._context), [suspended]
+                )
+                # The operator now deletes every pod, perhaps before its eviction arrives.
+                if is_new:
+                    for task in job.running:
+                        note(replace(evictions[0], task=task))
             await self._each(self._untrack, stored)
         except (ForbiddenError, InvalidObjectError) as error:
             if isinstance(error, UnauthorizedError):
                 raise
             # A retry would be denied too, and the preemptor has the higher priority.
-            self._warn(job, f"{job.workload} may end for good: the eviction counts, as {error}")
+            warn(f"{job.workload} may end for good: the eviction counts, as {error}")
         if evictions[0].preemptor:
             for name, warning in owners.warnings(pods):
-                self._warn(job, f"{name} may end for good: {warning}")
+                warn(f"{name} may end for good: {warning}")
 
         # 3. Evict. A partly bound gang loses its last pod last, as that one shows it to a new leader.
+        evict = partial(self._evict, note)
         if evictions[0].reason is EvictionReason.PARTIAL_GANG:
             with suppress(ClusterError):  # Those pods are tried again below.
-                await self._each(self._evict, evictions[:-1])
+                await self._each(evict, evictions[:-1])
         left = [e for e in evictions if (e.task.pod.uid, e.is_forced) not in self.evicted]
-        await self._each(self._evict, left)
+        await self._each(evict, left)
 
     async def track(self, spared: job_tracking.SparedPods) -> None:
         """Let a Job count its spared pods again. Must not run beside `evict` for the same job."""
@@ -94,7 +107,7 @@ class Evictor:
     async def _untrack(self, item: tuple[Pod, TrackedPod | None]) -> None:
         await job_tracking.untrack(self._context, *item)
 
-    async def _evict(self, eviction: Eviction) -> None:
+    async def _evict(self, note: Callable[[Eviction], None], eviction: Eviction) -> None:
         context, pod = self._context, eviction.task.pod
         with suppress(NotFoundError, ConflictError):  # Already gone or replaced.
             if eviction.is_forced:
@@ -102,6 +115,7 @@ class Evictor:
             else:
                 await context.cluster.evict(ref_of(pod))
             context.metrics.count_eviction(eviction.reason)
+            note(eviction)
         self.evicted.add((pod.uid, eviction.is_forced))
 
     async def _each(self, request: Callable[[T], Awaitable[R]], items: Iterable[T]) -> list[R]:

@@ -7,6 +7,7 @@ from typing import Final
 
 from prometheus_client import CollectorRegistry, Counter, Gauge, Histogram
 
+from springtide.apps.gang_scheduler.namespace_metrics import NamespaceMetrics
 from springtide.engine.gang_scheduler.services import is_service
 from springtide.model.gang_job import Assignment, EvictionReason, MissReason
 
@@ -69,6 +70,7 @@ class GangMetrics:
         self.waiting = gauge("waiting_jobs", "Jobs with pending pods.", "reason")
         self.used = gauge("queue_used", "Requests of a queue's placed pods.", "queue", "resource")
         self.fair_share = gauge("queue_fair_share", "A queue's fair share.", "queue", "resource")
+        self.namespaces = NamespaceMetrics(registry)
         self.cycle = Histogram(
             "springtide_gang_cycle_duration_seconds", "Duration of a cycle.", registry=registry
         )
@@ -78,6 +80,13 @@ class GangMetrics:
         """Return the share of ranks that returned, or None if none had a previous node."""
         eligible = self.returned + self.misses.total() - self.misses[MissReason.FAULT]
         return self.returned / eligible if eligible else None
+
+    def clear_gauges(self) -> None:
+        """Withdraw what only the leader knows of the queues and of the jobs that wait."""
+        self.waiting.clear()
+        self.used.clear()
+        self.fair_share.clear()
+        self.namespaces.clear_waits()
 
     def count_bound(self, assignment: Assignment, *, has_images: bool = False) -> None:
         """Count a pod that is now bound, to a node that listed its images or not."""

@@ -129,6 +129,7 @@ async def _stop(runner: ControllerRunner[ControllerT]) -> None:
             async with asyncio.timeout(DRAIN_S_MAX):
                 await controller.drain()
                 await controller.finish_evictions()
+                await controller.publish_evictions()
     await runner.stop()
 
 

@@ -12,6 +12,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.gang_scheduler.context import GangContext
+from springtide.apps.gang_scheduler.eviction_log import EvictionLog
 from springtide.apps.gang_scheduler.planner import Decisions
 from springtide.base.timestamps import format_timestamp
 from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, ClusterError, NotFoundError, ObjectRef
@@ -19,6 +20,7 @@ from springtide.engine.gang_scheduler.history import History
 from springtide.model.config_map import ConfigMap
 from springtide.model.gang_job import Job, WaitReason, split_eviction
 from springtide.state.gang_policies.stored_records import restore_entries, stored_entries
+from springtide.wire.gang_evictions import RECENT_KEY
 from springtide.wire.gang_records import EVICTED_KEY, CacheEntry, encode_cache, encode_published
 from springtide.wire.gang_state import (
     CACHE_KEY,
@@ -39,9 +41,10 @@ _PROBLEMS_MAX: Final = 50
 class StateStore:
     """Two ConfigMaps, each written if it has changed: every `INTERVAL_S`, or for an eviction."""
 
-    def __init__(self, context: GangContext, history: History) -> None:
+    def __init__(self, context: GangContext, history: History, log: EvictionLog) -> None:
         self._context = context
         self._history = history
+        self._log = log
         self._victims: set[str] = set()
         self._locks = {STATUS_KEY: asyncio.Lock(), CACHE_KEY: asyncio.Lock()}
         self._desired: dict[str, dict[str, str]] = {}
@@ -81,24 +84,45 @@ class StateStore:
             if status != self._status or now_s >= self._stamped_s + HEARTBEAT_S:
                 self._status, self._stamped_s = status, now_s
                 stamped = replace(status, time=format_timestamp(context.wall_clock.unix_s()))
-                self._desired[STATUS_KEY] = {STATUS_KEY: msgspec.json.encode(stamped).decode()}
+                self._set_status(STATUS_KEY, msgspec.json.encode(stamped).decode())
             self._encode_records(decisions)
+            self._encode_log()
         elif not self._victims >= _victims(decisions):
             self._encode_records(decisions)
+        if self._log.is_changed:
+            self._encode_log()
         return [key for key, text in self._desired.items() if text != self._written.get(key)]
 
     async def save_preemptions(self) -> None:
         """Let the next leader finish an eviction and keep its hold. A failure does not stop it."""
-        # The regular write reports the error.
-        with suppress(TimeoutError, ClusterError):
-            async with asyncio.timeout(INTERVAL_S):
-                await self.write(CACHE_KEY)
+        await self._save(CACHE_KEY)
+
+    async def save_log(self) -> None:
+        """Store the latest evictions before a shutdown."""
+        if STATUS_KEY in self._desired:
+            self._encode_log()
+            await self._save(STATUS_KEY)
 
     async def write(self, key: str) -> None:
         """Bring one ConfigMap up to date."""
         async with self._locks[key]:
             if self._desired.get(key) != self._written.get(key):
                 await self._write(key, self._desired[key])
+
+    async def _save(self, key: str) -> None:
+        # The regular write reports the error.
+        with suppress(TimeoutError, ClusterError):
+            async with asyncio.timeout(INTERVAL_S):
+                await self.write(key)
+
+    def _set_status(self, key: str, text: str) -> None:
+        self._desired[STATUS_KEY] = self._desired.get(STATUS_KEY, {}) | {key: text}
+
+    def _encode_log(self) -> None:
+        text = self._log.encode()
+        # Until the stored list is read, a write would replace it.
+        if self._log.is_restored:
+            self._set_status(RECENT_KEY, text)
 
     def _encode_records(self, decisions: Decisions) -> None:
         context, self._victims = self._context, _victims(decisions)
@@ -111,7 +135,7 @@ class StateStore:
         name, now_s = context.settings.scheduler_name, context.wall_clock.unix_s()
         is_behind_volcano = not context.informers.gang_scheduler
         published = encode_published(entries, name, now_s, is_behind_volcano=is_behind_volcano)
-        self._desired[STATUS_KEY] = self._desired[STATUS_KEY] | {EVICTED_KEY: published}
+        self._set_status(EVICTED_KEY, published)
         if context.settings.persists_cache:
             self._desired[CACHE_KEY] = {CACHE_KEY: encode_cache(entries)}
 
@@ -171,11 +195,11 @@ class StateStore:
 
     def _export(self, status: GangStatus, decisions: Decisions) -> None:
         metrics = self._context.metrics
+        metrics.clear_gauges()
+        metrics.namespaces.observe(decisions.jobs.values(), self._context.wall_clock.unix_s())
         reasons = Counter(waiting.reason for waiting in decisions.result.waiting.values())
         for reason in WaitReason:
             metrics.waiting.labels(reason).set(reasons[reason])
-        metrics.used.clear()
-        metrics.fair_share.clear()
         for queue in status.queues:
             metrics.used.labels(queue.name, queue.resource).set(queue.used)
             metrics.fair_share.labels(queue.name, queue.resource).set(queue.fair_share)

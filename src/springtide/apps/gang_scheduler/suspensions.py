@@ -48,24 +48,24 @@ def owner_to_suspend(
     return None
 
 
-async def suspend(context: GangContext, terms: EvictionTerms) -> None:
-    """Suspend a job, unless it is gone, or no longer allows that, or its user has suspended it."""
+async def suspend(context: GangContext, terms: EvictionTerms) -> bool:
+    """Suspend a job. Return False if it is gone, no longer allows that, or is suspended already."""
     key = terms.key
     for _ in range(_TRIES_MAX):
         obj = await read_owner(context, key.namespace, _owner(terms))
         if obj is None:
-            return
+            return False
         data = msgspec.Raw(msgspec.json.encode(obj))
         current = eviction_terms(decode_workload(data, key.group, key.kind))
         if current.is_suspended or not current.can_suspend or current.cluster != terms.cluster:
-            return
+            return False
         # One write sets both, so that a job with the label is always ours to resume.
         fields = nest(row_of(key).suspend, value=True)
         fields["metadata"] = {"labels": {SUSPENDED_LABEL: MARK_VERSION}}
         with suppress(ConflictError):
             await context.cluster.apply(_ref(key, obj), fields, manager=FIELD_MANAGER)
             context.log("suspended", job=key.label)
-            return
+            return True
     raise ConflictError(f"{key.label} keeps changing. It is suspended later.")
 
 

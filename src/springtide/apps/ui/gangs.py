@@ -22,6 +22,8 @@ from springtide.state.gang_policies.gang_input import GangInputBuilder, build_ga
 from springtide.state.preemption import OWN_PREEMPTION
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
+from springtide.wire.errors import MalformedObjectError
+from springtide.wire.gang_evictions import RecentEviction, decode_recent
 from springtide.wire.gang_records import CacheEntry
 
 RANKS_MAX: Final = 100_000
@@ -52,12 +54,20 @@ class WaitingGang(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     message: str
 
 
+class RecentEvictions(msgspec.Struct, frozen=True):
+    """The gang schedulers' lists, the newest entry first, and why any of them cannot be read."""
+
+    entries: list[RecentEviction]
+    problems: list[str]
+
+
 class GangsReport(msgspec.Struct, frozen=True):
     """The running ranks of every gang by job, and the plan if a gang has pending pods."""
 
     running: dict[str, list[RunningRank]]
     waiting: dict[str, WaitingGang]
     plan: GangPlanReport | None
+    recent: RecentEvictions
 
 
 class _LastRun(msgspec.Struct, frozen=True):
@@ -85,7 +95,7 @@ class GangTracker:
         """Record the nodes of the ranks, reading only the jobs that changed."""
         evicted = _evicted_entries(decoded)
         jobs = _gangs(self._inputs.build(_gang_pods(decoded), state))
-        self.has_gangs = bool(jobs or evicted)
+        self.has_gangs = bool(jobs or evicted or _recent_evictions(decoded).entries)
         with self._lock:
             for job in jobs:
                 for task in (*job.terminating, *job.failed):
@@ -118,7 +128,7 @@ class GangTracker:
             ]
             if key in evicted or _unbound(job):
                 waiting[key] = _waiting_gang(job, evicted.get(key), runs)
-        return GangsReport(running, waiting, plan)
+        return GangsReport(running, waiting, plan, _recent_evictions(decoded))
 
     def _record(self, job: Job, task: Task) -> None:
         if not job.owner or task.rank == NO_RANK:
@@ -179,6 +189,17 @@ def _unbound(job: Job) -> list[Task]:
 
 def _evicted_entries(decoded: DecodedInput) -> dict[str, CacheEntry]:
     return {entry.eviction.job: entry for entry in published_entries(decoded) if entry.eviction}
+
+
+def _recent_evictions(decoded: DecodedInput) -> RecentEvictions:
+    entries: list[RecentEviction] = []
+    problems = []
+    for records in decoded.gang_records:
+        try:
+            entries += decode_recent(records.recent)
+        except MalformedObjectError as error:
+            problems.append(f"The status of {records.scheduler}: {error}")
+    return RecentEvictions(sorted(entries, key=lambda entry: entry.time, reverse=True), problems)
 
 
 def _gang_pods(decoded: DecodedInput) -> DecodedInput:

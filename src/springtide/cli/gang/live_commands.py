@@ -129,7 +129,7 @@ def volcano(**options: Any) -> None:
 @output_option
 @click.pass_context
 def status(ctx: click.Context, /, **options: Any) -> None:
-    """Show queues, waiting jobs and the hit rate.
+    """Show queues, waiting jobs and recent evictions.
 
     Exits with 1 if the scheduler has written no status for five minutes.
     """

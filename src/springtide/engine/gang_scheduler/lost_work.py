@@ -17,16 +17,24 @@ STREAK_FREE: Final = 3
 _DOUBLINGS_MAX: Final = 32
 
 
-def lost_work(session: Session, job: Job, tasks: Sequence[Task]) -> int:
-    """Return devices times the seconds since the start or the checkpoint, and for the restart."""
+def unsaved_work(job: Job, tasks: Sequence[Task], now_s: float) -> int:
+    """Return devices times the seconds since the start or the checkpoint."""
     work, saved_s = 0, job.checkpoints_s[0] if job.checkpoints_s else 0
     for task in tasks:
         pod, unsaved_s = task.pod, 0.0
         if pod.started and not is_service(pod) and (started_s := parse_timestamp(pod.started)):
-            unsaved_s = max(session.now_s - max(started_s, saved_s), 0)
+            unsaved_s = max(now_s - max(started_s, saved_s), 0)
         if not job.checkpoints_s:
             unsaved_s = min(unsaved_s, UNSTATED_S_MAX)
-        work += task.count * (RESTART_S + int(unsaved_s))
+        work += task.count * int(unsaved_s)
+    return work
+
+
+def lost_work(session: Session, job: Job, tasks: Sequence[Task]) -> int:
+    """Return the unsaved work and the cost of the restart, by which victims are ranked."""
+    work = unsaved_work(job, tasks, session.now_s)
+    for task in tasks:
+        work += task.count * RESTART_S
     # By its loss alone, the smallest job would be the victim every time.
     if (record := session.history.cache.records.get(job.owner)) and record.streak > STREAK_FREE:
         work <<= min(record.streak - STREAK_FREE, _DOUBLINGS_MAX)

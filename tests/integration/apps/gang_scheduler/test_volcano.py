@@ -11,6 +11,7 @@ import pytest
 from springtide.model.npu import ASCEND_910
 from springtide.state.informers import victim_owner_resources, watched_resources
 from springtide.wire import yaml
+from springtide.wire.gang_evictions import RECENT_KEY, decode_recent
 from springtide.wire.k8s.api_resources import EVENTS
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.gang_service import RESOURCES, LiveGangs
@@ -182,6 +183,9 @@ async def test_a_gang_is_evicted_once_volcano_evicts_one_of_its_pods(resource, r
         await sleep(3, await live.post("deallocateFunc", {"task": task(live, "low-0", 64, "a")}))
         assert live.placement() == {"high-0": None}
         assert not await veto(live, "high-0", "a")
+
+    (entry,) = decode_recent(live.get("volcano-status", "ConfigMap")["data"][RECENT_KEY])
+    assert (entry.evicted_for, entry.pods) == ("PodGroup/default/high", 2)
 
 
 @pytest.mark.virtual_time

@@ -7,6 +7,8 @@
   {{- range $group, $resources := $.Files.Get "files/gang-workloads.json" | fromJson }}
   - {apiGroups: [{{ quote $group }}], resources: {{ toJson $resources }}, verbs: [list, watch]}
   {{- end }}
+  # To address an event to an evicted Deployment.
+  - {apiGroups: [apps], resources: [deployments], verbs: [get]}
   # To suspend a victim while its pods end.
   {{- range $group, $resources := $.Files.Get "files/suspended.json" | fromJson }}
   - {apiGroups: [{{ quote $group }}], resources: {{ toJson $resources }}, verbs: [patch]}

@@ -8,6 +8,7 @@ import {
   abbreviate,
   emptyView,
   figures,
+  jobName,
   link,
   list,
   muted,
@@ -18,6 +19,7 @@ import {
   searchText,
   swatch,
   table,
+  time,
 } from "ui/widgets.js";
 
 const LEGEND = {
@@ -40,7 +42,9 @@ const MISSES = {
 
 export function gangsView() {
   const all = collectJobs(data.gangs);
+  const recent = recentPanel(data.gangs.recent);
   if (!all.length) {
+    if (recent) return recent;
     return emptyView(
       "The input has no gangs",
       "Gangs are read from pods and their PodGroups, or from job manifests.",
@@ -59,9 +63,9 @@ export function gangsView() {
     h(
       "div",
       null,
-      selected
-        ? [ranksPanel(selected), topologyPanel(selected)]
-        : panel("Ranks", muted("No job matches.")),
+      selected ? ranksPanel(selected) : panel("Ranks", muted("No job matches.")),
+      recent,
+      selected && topologyPanel(selected),
       evictions.length > 0 &&
         panel(
           "Planned evictions",
@@ -72,6 +76,28 @@ export function gangsView() {
           }),
         ),
     ),
+  );
+}
+
+function recentPanel({ entries, problems }) {
+  if (!entries.length && !problems.length) return null;
+  const isFound = (each) => `${each.workload} ${each.evictedFor}`.includes(searchText());
+  const found = entries.filter(isFound);
+  const lost = (each) => `${each.isAssumed ? "~" : ""}${number(each.lostDeviceHours)}`;
+  return panel(
+    "Recent evictions",
+    problems.map((text) => h("p", { class: "callout" }, text)),
+    table("Evicted workloads", found, {
+      Time: (each) => time(Date.parse(each.time) / 1000),
+      Evicted: { value: (each) => each.workload, show: (each) => jobName(each.workload) },
+      For: { value: (each) => each.evictedFor, show: (each) => jobName(each.evictedFor) },
+      Reason: (each) => each.reason,
+      Pods: (each) => each.pods,
+      Devices: (each) => each.devices,
+      "Lost device hours": { value: (each) => each.lostDeviceHours, show: lost },
+    }),
+    found.length < entries.length && muted(`The search hides ${entries.length - found.length}.`),
+    found.some((each) => each.isAssumed) && muted("~ is assumed: the job states no checkpoint."),
   );
 }
 

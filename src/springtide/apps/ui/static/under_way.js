@@ -11,6 +11,7 @@ import {
   number,
   panel,
   plural,
+  time,
   viewLink,
 } from "ui/widgets.js";
 
@@ -34,13 +35,6 @@ export function underWayPanel({ newNodes, evicted, draining, omitted }) {
 
 const headline = (...content) => h("p", { class: "headline" }, content);
 const withoutKind = (label) => label.split("/").slice(-2).join("/");
-
-function time(unixS) {
-  const date = new Date(unixS * 1000);
-  const isToday = date.toDateString() === new Date().toDateString();
-  const day = isToday ? {} : { month: "short", day: "numeric" };
-  return date.toLocaleString("en", { ...day, hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
-}
 
 function growingGroup({ group, count, names, detail, jobs }) {
   const job = (label) => [

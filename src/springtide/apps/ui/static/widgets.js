@@ -31,6 +31,18 @@ export function money(amount, digits = 2) {
 export const atLeast = (amount, isPartial, digits) =>
   `${isPartial ? "at least " : ""}${money(amount, digits)}`;
 
+export function time(unixS) {
+  const date = new Date(unixS * 1000);
+  const isToday = date.toDateString() === new Date().toDateString();
+  const day = isToday ? {} : { month: "short", day: "numeric" };
+  return date.toLocaleString("en", {
+    ...day,
+    hour: "2-digit",
+    minute: "2-digit",
+    hourCycle: "h23",
+  });
+}
+
 /** Shows `Kind/namespace/name` as the name, with the kind in small type. */
 export function jobName(label, wrap = (text) => text) {
   const [kind, ...rest] = label.split("/");
