@@ -68,7 +68,7 @@ class GangController(ABC):
         )
         self._puller = PrePuller(context, self.planner.lookahead.limiter, self.record)
         self._start_times = StartTimes(context.settings.config.previous_node_ttl_s)
-        self._costs = CostWriter(context)
+        self._costs = CostWriter(context, self.invalidate)
         self._victims = SucceededVictims(context, self._record_event)
         self._evictor = Evictor(context, self._tell_owner)
         self._resumptions = Resumptions(context)

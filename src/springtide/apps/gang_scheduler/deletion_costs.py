@@ -75,8 +75,9 @@ class CostWriter:
     Each of the two causes keeps its first message while it lasts, so that it is logged only once.
     """
 
-    def __init__(self, context: GangContext) -> None:
+    def __init__(self, context: GangContext, invalidate: Callable[[], None]) -> None:
         self._context = context
+        self._invalidate = invalidate
         self._forbidden: dict[str, Pod] = {}  # One pod to probe in each namespace.
         self._forbidden_message = ""
         self._probe_s = 0.0
@@ -122,6 +123,8 @@ class CostWriter:
                 self._note_denial(pod, error)
         # A new replica is the last to go until it has its cost, so a few patches must not delay that.
         await asyncio.sleep(INTERVAL_S * min(len(costs) / PATCHES_MAX, 1))
+        # No pod may be waiting, and an idle scheduler would leave the other costs for much later.
+        self._invalidate()
 
     async def _patch(self, pod: Pod, cost: int | None) -> None:
         """Read the pod first, so that a cost that a user has just set survives."""

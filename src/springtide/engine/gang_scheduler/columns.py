@@ -10,6 +10,7 @@ from typing import Final
 import numpy as np
 
 from springtide.engine.gang_scheduler.policy import ChipFit, ChipRule
+from springtide.engine.gang_scheduler.services import asks_to_spread
 from springtide.engine.placement.account import ResourceAccount
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.result import Placement
@@ -80,6 +81,8 @@ class FilterColumn:
         elif packed and not pod_class.device_requests:
             self._packed = resources.index(packed)
         self._scoring = build_scoring_info(pod)
+        # The plugins' points count as much as a device only for a pod that asks to be spread.
+        self._points_per_device = 1 if asks_to_spread(pod) else SCORE_MAX
         self._runner = ScoreRunner(_SCORING)
         self._scores_by_pods = bool(
             pod.preferences.near or pod.preferences.away or pod.spec.neighbours.spread
@@ -141,7 +144,7 @@ class FilterColumn:
         result = self._runner.score(self._scoring, ledger, np.arange(ledger.count))
         if result.error:
             return np.zeros(ledger.count)
-        scores: Float64 = (result.totals - result.totals.max()) / SCORE_MAX
+        scores: Float64 = (result.totals - result.totals.max()) / self._points_per_device
         return scores
 
     def _score_all(self) -> Float64:

@@ -8,23 +8,19 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from math import inf
 from typing import Final
-from zlib import crc32
 
 from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.allocate import allocate_job
 from springtide.engine.gang_scheduler.image_disks import ImageDisks
 from springtide.engine.gang_scheduler.likely_nodes import Pull, likely_nodes
-from springtide.engine.gang_scheduler.services import is_replica, is_service
+from springtide.engine.gang_scheduler.scale_in import GANGS_MAX, deletion_costs
+from springtide.engine.gang_scheduler.services import is_service
 from springtide.engine.gang_scheduler.session import Session
-from springtide.model.deletion_costs import has_own_cost
 from springtide.model.gang_job import Assignment, Job, Waiting, WaitReason
 
-GANGS_MAX: Final = 16
-"""Only so many waiting gangs are considered, in the order in which they are scheduled."""
 _DEFER_S_MAX: Final = 30
 """For so long, cycles that bind or evict pods are not slowed down by looking ahead."""
-_COST_MIN, _FILLS, _TIES = -999, 4, 14
 _BACKOFF_S: Final = 900
 _BACKOFF_S_MAX: Final = 24 * 3600
 _WAITS: Final = {
@@ -63,8 +59,8 @@ class Lookahead:
         plans = _expected_placements(session, gangs) if gangs else []
         wanted = {plan[0].job: {item.node for item in plan} for plan in plans}
         wanted |= _homes_without_pods(session)
-        if config.steers_scale_in and wanted:
-            self.deletion_costs = _deletion_costs(session, wanted)
+        if config.steers_scale_in:
+            self.deletion_costs = deletion_costs(session, wanted)
         if config.pre_pulls_max:
             self._choose_pulls(session, likely_nodes(session, gangs, plans))
 
@@ -197,34 +193,3 @@ def _place(session: Session, gang: Job, leaving: dict[int, list[str]]) -> Sequen
             session.release(uid)
         session.hold(item)
     return plan
-
-
-def _deletion_costs(session: Session, wanted: Mapping[str, set[str]]) -> dict[str, int]:
-    """Clear first the gang with the fewest replicas in its way per node, and its emptiest nodes.
-
-    Held homes go before all others, because their free nodes idle meanwhile.
-    Costs run from -999 to -1, above that of a replica that the replicas adapter has drained. They
-    depend on little but a pod's own node, so that few change at a time.
-    """
-    replicas: dict[str, list[str]] = defaultdict(list)
-    for job in session.jobs.values():
-        pods = [task.pod for task in job.running if task.count and is_replica(task.pod)]
-        # A lower cost on other pods would override the order that the user has chosen.
-        if not any(has_own_cost(pod.annotations) for pod in pods):
-            for pod in pods:
-                replicas[pod.node_name].append(pod.uid)
-
-    def order(key: str) -> tuple[bool, float, int]:
-        count = sum(len(replicas.get(node, ())) for node in wanted[key])
-        return key not in session.history.evicted.holding, count / max(len(wanted[key]), 1), count
-
-    groups = [wanted[key] & replicas.keys() for key in sorted(wanted, key=order)[:GANGS_MAX]]
-    costs: dict[str, int] = {}
-    for tier, nodes in [*enumerate(groups), (GANGS_MAX, replicas)]:
-        for node in nodes:
-            fill = min(len(replicas[node]), _FILLS) - 1
-            # Equally full nodes are emptied one after the other.
-            cost = _COST_MIN + (tier * _FILLS + fill) * _TIES + crc32(node.encode()) % _TIES
-            for uid in replicas[node]:
-                costs.setdefault(uid, cost)
-    return costs

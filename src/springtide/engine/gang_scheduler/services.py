@@ -17,3 +17,9 @@ def is_replica(pod: Pod) -> bool:
 def has_independent_replicas(job: Job) -> bool:
     """Return whether a job is a ReplicaSet whose pods start one by one."""
     return job.minimum == 1 and any(is_replica(task.pod) for task in job.tasks[:1])
+
+
+def asks_to_spread(pod: Pod) -> bool:
+    """Return whether a pod prefers to be apart from others. A hard rule only filters nodes."""
+    is_soft = any(not constraint.is_hard for constraint in pod.spec.neighbours.spread)
+    return is_soft or bool(pod.preferences.away)

@@ -2,12 +2,15 @@
 
 Every rank that can return to its previous node does so first, whatever the scores. The others
 take the best remaining node: not where the job had a fault, then not in the home of a waiting gang,
-then with the image, then not the previous node of another rank, then by score. A ReplicaSet's pods
-have no rank of their own, so each takes one whose node is available, and avoids homes too.
+then with the image, then not the previous node of another rank, then by score.
+
+For a service the score goes before the image and the previous nodes, since a replica on an empty
+node can keep a gang from starting. A ReplicaSet's pods have no rank of their own, so each chooses
+its node first, and then takes a rank that has left that node.
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from itertools import chain, count, filterfalse
 from typing import ClassVar, Final
 
@@ -19,7 +22,7 @@ from springtide.engine.gang_scheduler.allocate import allocate_best, required_fi
 from springtide.engine.gang_scheduler.columns import NO_FIT, SCORE_LIMIT
 from springtide.engine.gang_scheduler.contention import HOME_LEVELS
 from springtide.engine.gang_scheduler.policy import ChipRule, Preference
-from springtide.engine.gang_scheduler.services import is_replica
+from springtide.engine.gang_scheduler.services import is_replica, is_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.columns import Float64
 from springtide.model.gang_job import NO_RANK, Job, Task
@@ -29,6 +32,8 @@ _PEER_PENALTY: Final = 4 * SCORE_LIMIT
 _IMAGE_BONUS: Final = 2 * _PEER_PENALTY
 _HOME_PENALTY: Final = 2 * _IMAGE_BONUS
 _FAULT_PENALTY: Final = 2 * HOME_LEVELS * _HOME_PENALTY
+_TIE_BREAK: Final = 0.5 / (_IMAGE_BONUS + 2 * _PEER_PENALTY)
+"""Scales a service's preferences to less than the score of one device."""
 _IMAGE_LOCALITY: Final = 1.0
 """Without the preference, an image counts as the full score of kube-scheduler's plugin does."""
 
@@ -45,8 +50,7 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
     def place(self, session: Session, job: Job, preference: Preference) -> str:
         """Allocate as many pending ranks as fit."""
         tasks = required_first(job, [task for task in job.pending if task.rank != NO_RANK])
-        prefer_previous = session.config.prefer_previous_node
-        rows = preference.rows if prefer_previous else {}
+        rows = preference.rows if session.config.prefer_previous_node else {}
         replicas = []
         if rows and job.minimum == 1 and not preference.faulty:
             replicas = list(filter(_takes_any_rank, tasks))
@@ -56,80 +60,109 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
             for task in tasks
             if task.rank not in rows or not session.allocate(job, task, rows[task.rank])
         ]
+        if displaced:
+            placed = _placed_ranks(session, job) if rows else set()
+            wanted_back = [row for rank, row in rows.items() if rank not in placed]
+            scorer = _Scorer(session, job, preference, wanted_back)
+            for task in displaced:
+                allocate_best(session, job, task, scorer.scores(task))
         if replicas:
-            displaced += self._return_replicas(session, job, replicas, preference)
-        homes = session.contention.home_costs(job) if displaced else None
-        biases: dict[tuple[str, ...], Float64] = {}
-        for task in displaced:
-            images = task.pod.preferences.images
-            if images not in biases:
-                bias = biases[images] = np.zeros(session.ledger.count)
-                if rows:
-                    bias[list(rows.values())] = -_PEER_PENALTY
-                if preference.avoid:
-                    bias[list(preference.avoid)] = -_FAULT_PENALTY
-                if images and np.count_nonzero(warm := session.has_image(task)):
-                    bias[warm] += _IMAGE_BONUS if prefer_previous else _IMAGE_LOCALITY
-            scores = session.scores(job, task) + biases[images]
-            if homes is not None:
-                scores -= _HOME_PENALTY * _where_unused(session, job, homes)
-            self.choose(session, job, task, scores)
+            self._place_replicas(session, job, replicas, preference)
         return ""
 
-    def _return_replicas(
+    def _place_replicas(
         self, session: Session, job: Job, tasks: Sequence[Task], preference: Preference
-    ) -> list[Task]:
-        """Give each replica the best node that one has left, with its rank. Return the others."""
-        taken = {
-            session.held_ranks.get(task.pod.uid, task.rank)
-            for task in job.tasks
-            if session.row_of(task) is not None or not _takes_any_rank(task)
-        }
-        vacant: dict[int, list[int]] = defaultdict(list)
-        for rank, row in sorted(preference.rows.items(), reverse=True):
-            if rank not in taken:
-                vacant[row].append(rank)
-        is_vacant = np.zeros(session.ledger.count, np.bool_)
-        is_vacant[list(vacant)] = True
-        homes = session.contention.home_costs(job)
-        order, displaced = session.contention.order(job), []
+    ) -> None:
+        """Give each replica the best node. Among equal nodes, take one that a replica has left."""
+        ranks = _VacantRanks(session, job, preference)
+        scorer, order = _Scorer(session, job, preference, ()), session.contention.order(job)
         for task in tasks:
-            scores = session.scores(job, task)
-            if homes is not None:
-                costs = _where_unused(session, job, homes)
-                scores[costs > costs[scores > NO_FIT].min(initial=HOME_LEVELS)] = NO_FIT
-            scores[~is_vacant] = NO_FIT
+            scores = scorer.scores(task) + _TIE_BREAK * _PEER_PENALTY * (ranks.counts > 0)
             row = order.item(scores.take(order).argmax())
-            if scores[row] > NO_FIT and session.allocate(
-                job, replace(task, rank=vacant[row][-1]), row
-            ):
-                taken.add(vacant[row].pop())
-                is_vacant[row] = bool(vacant[row])
-            else:
-                displaced.append(task)
-        if not displaced:
-            return []
-        ranks = sorted(preference.previous.keys() - taken)
-        # A replica that moves takes over the rank whose node is the hardest to get back.
-        ranks.sort(
-            key=lambda rank: session.contention.eviction_cost(preference.previous[rank]),
-            reverse=True,
-        )
-        free = (rank for rank in chain(ranks, count()) if rank not in taken)
-        for index, task in enumerate(displaced):
-            displaced[index] = replace(task, rank=next(free))
-            taken.add(displaced[index].rank)
-        return displaced
-
-    def choose(self, session: Session, job: Job, task: Task, scores: Float64) -> None:
-        """Assign a task to the row with the highest score, if any fits."""
-        allocate_best(session, job, task, scores)
+            if scores[row] > NO_FIT:
+                allocate_best(session, job, replace(task, rank=ranks.take(row, scores)), scores)
 
 
-def _where_unused(session: Session, job: Job, costs: Float64) -> Float64:
-    """Return the costs of homes. A node that is in use anyway delays no gang further."""
-    sizes, free = session.account(job.resource).amounts()
-    return np.where(free < sizes, 0, costs)
+class _Scorer:
+    """Adds a job's preferences to the scores of a pod that does not simply return to its node."""
+
+    def __init__(
+        self, session: Session, job: Job, preference: Preference, wanted_back: Sequence[int]
+    ) -> None:
+        self._session = session
+        self._job = job
+        self._avoid = list(preference.avoid)
+        self._wanted_back = list(wanted_back)
+        self._homes = session.contention.home_costs(job)
+        self._biases: dict[tuple[str, ...], Float64] = {}
+
+    def scores(self, task: Task) -> Float64:
+        images = task.pod.preferences.images
+        if images not in self._biases:
+            self._biases[images] = self._bias(task)
+        scores = self._session.scores(self._job, task) + self._biases[images]
+        if self._homes is not None:
+            # A node that is in use anyway delays no gang further.
+            sizes, free = self._session.account(self._job.resource).amounts()
+            scores -= _HOME_PENALTY * np.where(free < sizes, 0, self._homes)
+        return scores
+
+    def _bias(self, task: Task) -> Float64:
+        session = self._session
+        bias = np.zeros(session.ledger.count)
+        bias[self._wanted_back] = -_PEER_PENALTY
+        if task.pod.preferences.images:
+            bonus = _IMAGE_BONUS if session.config.prefer_previous_node else _IMAGE_LOCALITY
+            bias[session.has_image(task)] += bonus
+        if self._job.minimum == 1 and is_service(task.pod):
+            bias *= _TIE_BREAK
+        bias[self._avoid] -= _FAULT_PENALTY
+        return bias
+
+
+class _VacantRanks:
+    """The ranks that no pod of a ReplicaSet has. `counts` are those that ran on each row."""
+
+    def __init__(self, session: Session, job: Job, preference: Preference) -> None:
+        self._contention = session.contention
+        self._preference = preference
+        self._taken = _placed_ranks(session, job)
+        self._taken.update(task.rank for task in job.tasks if not _takes_any_rank(task))
+        self._by_row: dict[int, list[int]] = defaultdict(list)
+        self.counts = np.zeros(session.ledger.count, np.int64)
+        for rank, row in sorted(preference.rows.items()):
+            if rank not in self._taken:
+                self._by_row[row].append(rank)
+                self.counts[row] += 1
+        self._movable: Iterator[int] | None = None
+
+    def take(self, row: int, scores: Float64) -> int:
+        """Return the rank for a replica on this row."""
+        if self.counts[row]:
+            rank = self._by_row[row][0]
+        else:
+            self._movable = self._movable or chain(self._hardest_first(scores), count())
+            rank = next(rank for rank in self._movable if rank not in self._taken)
+        self._taken.add(rank)
+        if (previous := self._preference.rows.get(rank)) is not None:
+            self._by_row[previous].remove(rank)
+            self.counts[previous] -= 1
+        return rank
+
+    def _hardest_first(self, scores: Float64) -> list[int]:
+        """A replica that moves takes over the rank whose node is the hardest to get back."""
+        rows, previous = self._preference.rows, self._preference.previous
+
+        def difficulty(rank: int) -> tuple[bool, tuple[float, int]]:
+            is_busy = rank not in rows or scores[rows[rank]] == NO_FIT
+            return is_busy, self._contention.eviction_cost(previous[rank])
+
+        return sorted(sorted(previous.keys() - self._taken), key=difficulty, reverse=True)
+
+
+def _placed_ranks(session: Session, job: Job) -> set[int]:
+    placed = (task for task in job.tasks if session.row_of(task) is not None)
+    return {session.held_ranks.get(task.pod.uid, task.rank) for task in placed}
 
 
 def _takes_any_rank(task: Task) -> bool:

@@ -51,7 +51,7 @@ def events(live, reason):
 
 @pytest.mark.exhaustive
 @both_modes
-async def test_costs_last_only_while_a_gang_waits(behind_volcano):
+async def test_the_replicas_in_a_gangs_way_go_first_only_while_it_waits(behind_volcano):
     live = blocked_gang()
     async with live.running(behind_volcano=behind_volcano, config=STEERS):
         *blockers, other = (int(cost) for cost, _ in costs(live))
@@ -60,7 +60,20 @@ async def test_costs_last_only_while_a_gang_waits(behind_volcano):
         await sleep(45)
 
     assert -1000 < min(blockers) <= max(blockers) < other < 0
-    assert costs(live) == [(None, None)] * 4
+    assert len(set(costs(live))) == 1
+
+
+async def test_every_replica_of_a_large_service_soon_has_a_cost_although_no_pod_waits():
+    objects = GangCluster(*map(str, range(15)), resource="nvidia.com/gpu")
+    for index in range(120):
+        replica = objects.add_replica("chat", index, 1, spec={"nodeName": str(index // 8)})
+        replica["status"]["phase"] = "Running"
+    live = LiveGangs(objects)
+    async with live.running(config=STEERS):
+        await sleep(15)
+
+    pods = live.store.list_objects(RESOURCES["Pod"])
+    assert sum(COST_ANNOTATION in pod["metadata"]["annotations"] for pod in pods) == 120
 
 
 async def test_a_process_with_steering_off_removes_earlier_costs():
