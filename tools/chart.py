@@ -26,7 +26,13 @@ from springtide.state.informers import (
 from springtide.state.registry import default_device_config
 from springtide.wire.config.extender import ExtenderDocument
 from springtide.wire.config.simulation import SimulationEntry
-from springtide.wire.k8s.api_resources import EVENTS, KUEUE_RESOURCES, QUEUED_WORKLOADS, RESOURCES
+from springtide.wire.k8s.api_resources import (
+    EVENTS,
+    KUEUE_QUOTAS,
+    KUEUE_RESOURCES,
+    QUEUED_WORKLOADS,
+    RESOURCES,
+)
 from springtide.wire.k8s.eviction_terms import SUSPENDED_RESOURCES
 from springtide.wire.k8s.installation import INSTALLATION_RESOURCES
 from tools.controlplane.build import KUBERNETES
@@ -60,7 +66,9 @@ def generated_files():
         ("files/owners.json", plurals_by_group(QUEUED_WORKLOADS)),
         (
             "files/gang-workloads.json",
-            plurals_by_group((*gang_workload_resources(), *victim_owner_resources())),
+            plurals_by_group(
+                (*gang_workload_resources(), *victim_owner_resources(), *KUEUE_QUOTAS)
+            ),
         ),
         ("files/suspended.json", plurals_by_group(SUSPENDED_RESOURCES)),
         ("files/reports.json", plurals_by_group((*RESOURCES, EVENTS, *INSTALLATION_RESOURCES))),

@@ -1,4 +1,5 @@
-# Preempt: inference and training share one queue, and priority decides.
+# Preempt: priority decides between inference and training.
+# Do not give training `preemptionPolicy: Never`: a team could then not reclaim its fair share.
 apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata: {name: inference}
@@ -8,4 +9,3 @@ apiVersion: scheduling.k8s.io/v1
 kind: PriorityClass
 metadata: {name: training}
 value: 100
-preemptionPolicy: Never

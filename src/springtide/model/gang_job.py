@@ -15,6 +15,7 @@ from springtide.model.npu import ChipGrant, NpuNode
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.queue import Queue
+from springtide.model.team import KueuePods
 from springtide.model.topology import TopologyBlock
 
 PULL_S_MAX: Final = 3600
@@ -203,6 +204,7 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     gone_pods: tuple[GonePod, ...] = ()
     is_behind_volcano: bool = False
     ends_job: Callable[[Pod], bool] = _has_no_controller
+    kueue: KueuePods = KueuePods()
 
 
 class MissReason(StrEnum):

@@ -26,6 +26,7 @@ class Quota(msgspec.Struct, frozen=True, kw_only=True):
 
 class Cohort(msgspec.Struct, frozen=True, kw_only=True):
     parent: str = ""
+    weight: float = 1
     quotas: Mapping[FlavorResource, Quota] = {}
 
 
@@ -49,6 +50,7 @@ class ClusterQueue(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     cohort: str = ""
+    weight: float = 1
     groups: tuple[ResourceGroup, ...] = ()
     quotas: Mapping[FlavorResource, Quota] = {}
     namespaces: Selector = NOTHING

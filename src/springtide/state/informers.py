@@ -8,7 +8,7 @@ A kind is stale from an error until its watch reconnects or its relist completes
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from functools import partial
 from typing import Any, Final, Never
 
@@ -43,6 +43,7 @@ from springtide.wire.ascend.keys import is_health_config_map
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.k8s.api_resources import (
     JOBS,
+    KUEUE_QUOTAS,
     KUEUE_RESOURCES,
     MINDCLUSTER_SELECTORS,
     QUEUED_WORKLOADS,
@@ -67,6 +68,7 @@ from springtide.wire.k8s.decoders import (
 )
 from springtide.wire.k8s.eviction_terms import TERMS_KINDS, EvictionTerms, eviction_terms
 from springtide.wire.k8s.kinds import CUSTOM_KINDS
+from springtide.wire.k8s.kueue.watched import WatchedKueue, read_record
 from springtide.wire.k8s.pool_kinds import POOL_KINDS
 from springtide.wire.k8s.replacements import decode_job_policy
 from springtide.wire.k8s.workloads import WorkloadKey
@@ -127,7 +129,8 @@ class ClusterInformers:
     any object that has changed. `keeps_raws` is set if
     the scheduler configuration in `files` has an HTTP extender. `unreadable_pods` has the nodes of
     undecodable pods that may hold devices, as of the last `flush`. With a `gang_scheduler`,
-    `workload_gangs` has the gangs that workloads form under that scheduler name.
+    `workload_gangs` has the gangs that workloads form under that scheduler name, and `kueue` has
+    Kueue's quotas. Those only order victims, so no failure of their watches stops the scheduler.
     `eviction_terms` is filled `with_victim_owners`, as far as the client may list them.
     """
 
@@ -157,7 +160,9 @@ class ClusterInformers:
         self._gang_workloads = gang_workload_resources() if gang_scheduler else ()
         self._victim_owners = victim_owner_resources() if with_victim_owners else ()
         self._workloads = tuple(dict.fromkeys((*self._gang_workloads, *self._victim_owners)))
-        self._resources += self._workloads
+        self._quotas = KUEUE_QUOTAS if gang_scheduler else ()
+        self._resources += (*self._workloads, *self._quotas)
+        self.kueue = WatchedKueue()
         self.workload_gangs: dict[WorkloadKey, WorkloadGangs] = {}
         self.eviction_terms: dict[WorkloadKey, EvictionTerms] = {}
         self._statuses = {
@@ -166,6 +171,7 @@ class ClusterInformers:
                 is_optional=not resource.is_essential,
                 may_be_forbidden=resource in KUEUE_RESOURCES
                 or (resource in QUEUED_WORKLOADS and resource not in self._gang_workloads),
+                may_fail=resource in self._quotas,
             )
             for resource in self._resources
         }
@@ -199,6 +205,18 @@ class ClusterInformers:
         """Return the error for each object that is missing from the cache or out of date in it."""
         return self._unreadable
 
+    def kueue_problems(self) -> Iterator[str]:
+        """Yield why the shares of some of Kueue's teams are not known, or out of date."""
+        effect = "Victims may be chosen without regard to Kueue's quotas"
+        for resource in self._quotas:
+            status = self._statuses[resource]
+            if status.is_forbidden:
+                yield f"{effect}. Grant list and watch on {resource.name}."
+            elif status.error and self.is_served(resource):
+                yield f"{effect}: {resource.name} cannot be watched. Check that Kueue runs."
+        for problem in self.kueue.objects().malformed.values():
+            yield f"{effect}: {problem}"
+
     def is_served(self, resource: ApiResource) -> bool:
         """Return whether a watched kind is installed, as far as is known."""
         return not isinstance(self._statuses[resource].error, NotServedError)
@@ -228,6 +246,9 @@ class ClusterInformers:
                 self._apply_reports(buffer)
             elif resource in self._workloads:
                 self._apply_workloads(resource, buffer)
+            elif resource in self._quotas:
+                records = ((key, entry and entry[0]) for key, entry in buffer.items())
+                self.kueue.apply(resource.kind, records)
             elif buffer and resource.kind in self._devices:
                 self._apply_devices(resource.kind, buffer)
             elif resource == JOBS:
@@ -360,6 +381,8 @@ class ClusterInformers:
             convert = partial(self._decode, lambda data, _: decode_config_map(data))
         elif resource in self._workloads:
             convert = partial(self._decode, partial(self._read_workload, resource))
+        elif resource in self._quotas:
+            convert = partial(self._decode, partial(read_record, resource.kind))
         elif resource == JOBS:
             convert = partial(self._decode, lambda data, _: decode_job_policy(data))
         await self._cluster.follow(
@@ -402,7 +425,7 @@ class ClusterInformers:
         status = self._statuses[resource]
         previous, was_forbidden = _stale_reason(status), status.is_forbidden
         status.update(event)
-        if status.is_forbidden and not was_forbidden:
+        if status.is_forbidden and not was_forbidden and resource not in self._quotas:
             effect = "Queues are not seen"
             if resource in self._victim_owners:
                 effect = "An eviction may end such a job, without a warning"

@@ -177,6 +177,7 @@ class GangPlanner:
             accounts=self.fair_share.accounts,
             problems=(
                 *self._contests,
+                *self._context.informers.kueue_problems(),
                 *(f"{e.object}: {e.field}: {e.message}" for e in gang_input.problems),
             ),
             is_idle=not (is_busy or unconfirmed or absent or untracked)
@@ -203,9 +204,8 @@ class GangPlanner:
         if linked := {pod.uid: pod for pod in link_pods(pods, gangs, groups, scheduler)}:
             pods = tuple([linked.get(pod.uid, pod) for pod in pods])
         pods = _with_cluster_jobs(pods, self._owners)
-        return replace(
-            decoded, pods=pods, pod_groups=tuple(all_groups(pods, gangs, groups, scheduler))
-        )
+        groups = tuple(all_groups(pods, gangs, groups, scheduler))
+        return replace(decoded, pods=pods, pod_groups=groups, kueue=informers.kueue.objects())
 
     def _adjust(self, job: Job, state: ClusterState) -> Job:
         job = self._prepare(job, state)

@@ -18,8 +18,8 @@ class WatchStatus:
     """`is_synced` stays set after the first complete list, and `error` until the watch recovers.
 
     An optional kind that the cluster does not serve counts as synced and empty, and so does one
-    that `may_be_forbidden` and is. The `log` gets skipped objects, recoveries, and each failure that
-    is of another kind than the one before.
+    that `may_be_forbidden` and is, or that `may_fail` and does. The `log` gets skipped objects,
+    recoveries, and each failure that is of another kind than the one before.
     """
 
     def __init__(
@@ -28,6 +28,7 @@ class WatchStatus:
         *,
         is_optional: bool = False,
         may_be_forbidden: bool = False,
+        may_fail: bool = False,
         log: Log | None = None,
     ) -> None:
         self.name = name
@@ -37,6 +38,7 @@ class WatchStatus:
         self._log = log
         self._is_optional = is_optional
         self._may_be_forbidden = may_be_forbidden
+        self._may_fail = may_fail
 
     @property
     def is_forbidden(self) -> bool:
@@ -81,4 +83,6 @@ class WatchStatus:
                 pass
 
     def _counts_as_empty(self, error: ClusterError) -> bool:
-        return self.is_forbidden or (self._is_optional and isinstance(error, NotServedError))
+        if self._may_fail or self.is_forbidden:
+            return True
+        return self._is_optional and isinstance(error, NotServedError)

@@ -7,7 +7,7 @@ planner judges each. So a count that is wrong can only cost a saving. The search
 import heapq
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial
 from itertools import accumulate, islice
 from math import ceil, inf
@@ -25,7 +25,9 @@ from springtide.engine.gang_scheduler.queues import (
     requested,
     share_resource,
 )
+from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.teams import TeamUsage, has_teams, losses
 from springtide.engine.gang_scheduler.victims import Victim
 from springtide.model.columns import Bool
 from springtide.model.gang_job import Job
@@ -93,6 +95,7 @@ class _Search:
     def __init__(self, planner: EvictionPlanner, plan: JointPlan, victims: list[Victim]) -> None:
         self.best = plan
         self._victims = victims
+        self._is_fair = _fairness(planner, plan, victims)
         self._claims = Counter({step.job.key: step.claimed for step in plan.steps})
         self._planner = replace(planner, jobs=sorted(planner.jobs, key=self._order))
         self._needs = list(islice(_needs(planner.session, plan), _NEEDS_MAX))
@@ -105,7 +108,7 @@ class _Search:
             given = {v for v in chosen if v.cost.tier > tier}
             given.update(v for v in self._victims if v.cost.tier < tier)
             needs = [need.after(given) for need in self._needs]
-            choices = [victim for victim in self._victims if victim.cost.tier == tier]
+            choices = [v for v in self._victims if v.cost.tier == tier and self._is_fair([v])]
             covers = _covers(needs, choices, work * (1 - _SAVING_MIN))
             for cover in islice(filter(partial(_is_enough, needs), covers), plans_max):
                 plans_max -= 1
@@ -136,9 +139,23 @@ class _Search:
     def _try(self, victims: set[Victim]) -> bool:
         plan = self._planner.plan([victim for victim in self._victims if victim in victims])
         served = Counter({step.job.key: step.served for step in plan.steps})
-        if is_better := served >= self._claims and plan.cost < self.best.cost:
+        is_cheaper = served >= self._claims and plan.cost < self.best.cost
+        if is_better := is_cheaper and self._is_fair(plan.victims):
             self.best = plan
         return is_better
+
+
+def _fairness(
+    planner: EvictionPlanner, plan: JointPlan, victims: Sequence[Victim]
+) -> Callable[[Iterable[Victim]], bool]:
+    """Return a test that no team loses more than in a plan whose victims were chosen by turns."""
+    by_queue = any(runs_service(step.job) for step in plan.steps)
+    if has_teams(planner.session, victims, by_queue=by_queue):
+        lost = partial(losses, TeamUsage(planner.session, planner.shares), by_queue=by_queue)
+        if len(lost(victims)) > 1:
+            limits = lost(plan.victims)
+            return lambda chosen: lost(chosen) <= limits
+    return lambda _: True
 
 
 def _needs(session: Session, plan: JointPlan) -> Iterator[_Need]:

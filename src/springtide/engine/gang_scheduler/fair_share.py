@@ -43,6 +43,7 @@ from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
 from springtide.engine.gang_scheduler.return_hold import UnusableHolds, nominate_previous_nodes
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Hold, Starvation, barred, behind
+from springtide.engine.gang_scheduler.teams import neediest_first
 from springtide.engine.gang_scheduler.victims import collect_victims
 from springtide.model.gang import VOLCANO_GENERATED_PREFIX
 from springtide.model.gang_job import (
@@ -128,7 +129,7 @@ class _Cycle:
         uids = {task.pod.uid for job in pending for task in job.pending}
         self._binding = uids & session.ledger.holdings.keys()
         self._jobs = []
-        for job in pending:
+        for job in neediest_first(session, self.shares, pending):
             if problem := self.shares.problem(job):
                 session.waiting[job.key] = Waiting(WaitReason.QUEUE, problem)
             else:

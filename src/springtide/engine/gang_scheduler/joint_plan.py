@@ -17,6 +17,7 @@ from springtide.engine.gang_scheduler.preemption import PreemptionPlan, VictimSe
 from springtide.engine.gang_scheduler.queues import QueueShares, share_resource
 from springtide.engine.gang_scheduler.reclaim import ReclaimRules
 from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
+from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Starvation, behind
 from springtide.engine.gang_scheduler.victims import Tier, Victim
@@ -184,7 +185,7 @@ class _Pass:
         """Return for how many of its pods a job would find victims if it came first."""
         if (shape := self._shape(job)) not in self._claimable:
             job, reasons = self._evicting(job)
-            plans = (self._search.plan(job, reason) for reason in reasons)
+            plans = (self._search.plan(job, reason, reasons) for reason in reasons)
             self._claimable[shape] = max((plan.claimed for plan in plans), default=0)
         return self._claimable[shape]
 
@@ -202,7 +203,9 @@ class _Pass:
         job, reasons = self._evicting(job)
         for reason in reasons:
             if len(best.assignments) < len(job.pending):
-                best = max(best, self._search.plan(job, reason), key=lambda p: len(p.assignments))
+                best = max(
+                    best, self._search.plan(job, reason, reasons), key=lambda p: len(p.assignments)
+                )
         return best
 
     def _has_no_device(self, job: Job) -> bool:
@@ -280,4 +283,5 @@ class _Pass:
         policy = repr(self._session.policy(job)), *self._planner.evicts_for(job)
         size = job.minimum, job.pending[0].pod.spec, job.group and job.group.min_resources
         waits = sum(task.pod.uid in self._planner.getting_nodes for task in job.pending)
-        return job.queue, job.priority, size, required_count(job), kinds, policy, waits
+        rank = job.queue, job.priority, runs_service(job)
+        return rank, size, required_count(job), kinds, policy, waits

@@ -10,9 +10,6 @@ from springtide.engine.gang_scheduler.allocate import missing_pods, place_job
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.queues import (
     QueueShares,
-    next_tasks,
-    requested,
-    share_resource,
 )
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang_job import Assignment, Job, Task
@@ -54,10 +51,7 @@ def may_take_room(session: Session, shares: QueueShares, job: Job, gang: Job) ->
     # A gang that can replace its own lost ranks now goes before one that can only keep room.
     if job.priority == gang.priority and job.key in session.history.lost_ranks.losses:
         return job.key != gang.key
-    if job.queue == gang.queue:
-        return False
-    resource = share_resource(job)
-    return requested(next_tasks(job), resource) <= shares.unused_quota(job.queue, resource)
+    return job.queue != gang.queue and shares.fits_quota(job)
 
 
 def describe_lost_ranks(session: Session, key: str, nodes: Iterable[str]) -> str:

@@ -6,7 +6,7 @@ Victims are added in order of cost until the job fits, and then spared where it 
 
 from bisect import bisect_left
 from collections import Counter, defaultdict
-from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Container, Hashable, Iterable, Iterator, Sequence
 from heapq import merge
 from itertools import islice
 from math import inf
@@ -29,10 +29,15 @@ from springtide.engine.gang_scheduler.queues import (
     share_resource,
     unused_minimum,
 )
-from springtide.engine.gang_scheduler.reclaim import Claim, Loss, ReclaimRules
+from springtide.engine.gang_scheduler.reclaim import Claim, Loss, ReclaimRules, may_be_preempted
 from springtide.engine.gang_scheduler.reservations import Reservations
-from springtide.engine.gang_scheduler.services import has_independent_replicas, is_service
+from springtide.engine.gang_scheduler.services import (
+    has_independent_replicas,
+    is_service,
+    runs_service,
+)
 from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.teams import TeamUsage, Turns, has_teams
 from springtide.engine.gang_scheduler.victims import Victim, order_victims, tasks_of
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.model.gang import VOLCANO_GENERATED_PREFIX
@@ -75,11 +80,6 @@ def required_count(job: Job) -> int:
     return max(count, missing_pods(job, ()))
 
 
-def _may_be_preempted(victim: Victim, _: Loss) -> bool:
-    """No quota protects a leader within its queue, so it is never left without its workers."""
-    return bool(victim.tasks) or not victim.cost.is_running
-
-
 class VictimSearch:
     """Plans evictions in a session from which terminating pods have been released.
 
@@ -107,14 +107,21 @@ class VictimSearch:
             for row in victim.rows:
                 self._on_row[row].append(victim)
         self._orders: dict[Hashable, dict[Victim, None]] = {}
+        self._turns: dict[Hashable, Turns | None] = {}
+        self._usage: TeamUsage | None = None
         self._budgets = EvictionBudgets(() if ignores_budgets else session.input.budgets)
         self.has_met_budget = False
         self._evicted: list[Pod] = []
 
-    def plan(self, job: Job, reason: EvictionReason) -> PreemptionPlan:
-        """Return the plan that starts the most pods; it is empty if no eviction helps."""
+    def plan(
+        self, job: Job, reason: EvictionReason, allowed: Container[EvictionReason]
+    ) -> PreemptionPlan:
+        """Return the plan that starts the most pods; it is empty if no eviction helps.
+
+        `reason` is one of those that are `allowed` for the job.
+        """
         best = PreemptionPlan()
-        for claim in self._claims(job, reason):
+        for claim in self._claims(job, reason, allowed):
             if claim.queues and claim.count > len(best.assignments):
                 plan = self._pursue(claim)
                 if len(plan.assignments) > len(best.assignments):
@@ -134,11 +141,14 @@ class VictimSearch:
         denied = (pod for pod in pods if pod.uid not in permitted)
         return {budget.key for pod in denied for budget in self._budgets.required_budgets(pod)}
 
-    def _claims(self, job: Job, reason: EvictionReason) -> Iterable[Claim]:
+    def _claims(
+        self, job: Job, reason: EvictionReason, allowed: Container[EvictionReason]
+    ) -> Iterable[Claim]:
         count = required_count(job)
         if reason is EvictionReason.RECLAIM:
-            return self._rules.claims(job, count, self._queues)
-        return [Claim(job, count, frozenset({job.queue}), _may_be_preempted)]
+            also_preempts = EvictionReason.PREEMPT in allowed
+            return self._rules.claims(job, count, self._queues, also_preempts=also_preempts)
+        return [Claim(job, count, frozenset({job.queue}), may_be_preempted)]
 
     def attempt(self, job: Job, victims: Sequence[Victim] = ()) -> PreemptionPlan:
         """Return the placement that a job would get without these victims. Changes nothing."""
@@ -161,6 +171,10 @@ class VictimSearch:
         self._rules.update(job, tasks)
         for owner, task in released:
             self._rules.update(owner, (task,))
+        if self._usage:
+            self._usage.charge(job, tasks)
+            for owner, task in released:
+                self._usage.charge(owner, (task,), -1)
         self._evicted += self._budgeted(released)
         for order in self._orders.values():
             for victim in plan.victims:
@@ -221,7 +235,7 @@ class VictimSearch:
 
     def _candidates(self, claim: Claim, is_spared: _Filter) -> Iterator[Victim]:
         session, job, task = self._session, claim.job, claim.job.pending[-1]
-        order = self._order(job, claim.queues)
+        order, turns = self._order(job, claim.queues)
         if not order:
             return
         kinds = {session.evaluate(job, job.pending[0]), session.evaluate(job, task)}
@@ -243,11 +257,18 @@ class VictimSearch:
             if victim in order and victim.cost.work <= work_max
         )
         on_previous = sorted(rows_held, key=lambda item: (item.cost, -rows_held[item]))
-        seen = set()
-        for victim in merge(on_previous, order, key=lambda item: item.cost.tier):
-            if victim not in seen and is_useful(victim):
-                seen.add(victim)
-                yield victim
+
+        def select(returning: Iterable[Victim], others: Iterable[Victim]) -> Iterator[Victim]:
+            seen = set()
+            for victim in merge(returning, others, key=lambda item: item.cost.tier):
+                if victim in order and victim not in seen and is_useful(victim):
+                    seen.add(victim)
+                    yield victim
+
+        if turns is None:
+            yield from select(on_previous, order)
+        else:
+            yield from turns.reorder(select(on_previous, order), on_previous, select)
 
     def _previous_rows(self, job: Job) -> list[int]:
         """Return the row of each rank that a job's unbound pods can take."""
@@ -260,11 +281,13 @@ class VictimSearch:
         unbound = (task for task in job.running if task.pod.uid in session.assignments)
         return [rows[task.rank] for task in (*job.pending, *unbound) if task.rank in rows]
 
-    def _order(self, job: Job, queues: frozenset[str]) -> dict[Victim, None]:
+    def _order(self, job: Job, queues: frozenset[str]) -> tuple[dict[Victim, None], Turns | None]:
         resource = share_resource(job)
         amount = requested(job.pending[-1:], resource)
         below = job.priority if job.queue in queues else inf
-        key = (queues, below, resource, amount)
+        # For other jobs than services, the claim has chosen between the queues.
+        by_queue = runs_service(job)
+        key = (queues, below, resource, amount, by_queue)
         if key not in self._orders:
             victims = [
                 victim
@@ -276,7 +299,11 @@ class VictimSearch:
             ]
             order = order_victims(self._session, victims, resource, amount)
             self._orders[key] = dict.fromkeys(order)
-        return self._orders[key]
+            self._turns[key] = None
+            if has_teams(self._session, order, by_queue=by_queue):
+                self._usage = self._usage or TeamUsage(self._session, self._shares)
+                self._turns[key] = Turns(self._usage, order, by_queue=by_queue)
+        return self._orders[key], self._turns[key]
 
     def _permitted(self, claim: Claim, victims: Iterable[Victim]) -> Iterator[Victim]:
         """Skip victims once their queue has lost what it borrowed, or a budget is used up."""

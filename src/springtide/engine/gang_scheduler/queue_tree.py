@@ -78,6 +78,20 @@ class QueueTree:
             shares |= _distribute(self.children[name], shares[name], demands)
         return shares
 
+    def fair_shares_above(
+        self, total: float, demands: Mapping[str, Demand], floors: Mapping[str, int]
+    ) -> dict[str, float]:
+        """Like `fair_shares`, where each queue keeps its floor even if that exceeds its share."""
+        demands, floors = dict(demands), dict(floors)
+        while True:
+            shares = self.fair_shares(total, demands)
+            short = [name for name, floor in floors.items() if shares[name] < floor]
+            if not short:
+                return shares
+            for name in short:
+                kept = max(floors.pop(name), demands[name].guarantee)
+                demands[name] = Demand(kept, kept, kept)
+
     def quotas(
         self, shares: Mapping[str, float], demands: Mapping[str, Demand]
     ) -> dict[str, float]:

@@ -16,6 +16,7 @@ from msgspec.structs import replace
 from springtide.base.resource_names import CPU
 from springtide.engine.gang_scheduler.allocate import missing_pods, required_first
 from springtide.engine.gang_scheduler.queue_tree import Demand, QueueTree
+from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.scheduler.framework.requests import is_counted
 from springtide.model.columns import Int64
@@ -146,7 +147,10 @@ class QueueShares:
             account.used = dict(used)
 
     def in_order(self, jobs: Iterable[Job], *, partial_first: bool = True) -> Iterator[Job]:
-        """Yield the next job of the neediest queue, given what was charged for earlier jobs."""
+        """Yield the next job of the neediest queue, given what was charged for earlier jobs.
+
+        A service that could take that job's place goes first.
+        """
         queues: dict[str, deque[Job]] = defaultdict(deque)
         for job in jobs:
             if partial_first and job.running and missing_pods(job, ()):
@@ -154,11 +158,39 @@ class QueueShares:
             else:
                 queues[job.queue].append(job)
         heap = sorted((self.order(queue[0]), name) for name, queue in queues.items())
+        services = {name for name, queue in queues.items() if runs_service(queue[0])}
         while heap:
-            _, name = heapq.heappop(heap)
-            yield queues[name].popleft()
-            if queues[name]:
-                heapq.heappush(heap, (self.order(queues[name][0]), name))
+            entry = heapq.heappop(heap)
+            if services and not self.fits_quota(neediest := queues[entry[1]][0]):
+                first = {name for name in services if self.outranks(queues[name][0], neediest)}
+                if first:
+                    heap = sorted([entry, *heap])
+                    entry = next(item for item in heap if item[1] in first)
+                    heap.remove(entry)
+            name, queue = entry[1], queues[entry[1]]
+            yield queue.popleft()
+            services.discard(name)
+            if queue:
+                heapq.heappush(heap, (self.order(queue[0]), name))
+                if runs_service(queue[0]):
+                    services.add(name)
+
+    def outranks(self, job: Job, other: Job) -> bool:
+        """Return whether a job is a service that goes before another, whatever the fair shares.
+
+        A queue's priority says otherwise. So does its quota, which is for the caller to check.
+        """
+        if job.priority <= other.priority or not runs_service(job):
+            return False
+        own, others = self.by_name.get(job.queue), self.by_name.get(other.queue)
+        return (
+            own is not None and others is not None and own.queue.priority >= others.queue.priority
+        )
+
+    def fits_quota(self, job: Job) -> bool:
+        """Return whether a job can start within its queue's quota."""
+        resource = share_resource(job)
+        return requested(next_tasks(job), resource) <= self.unused_quota(job.queue, resource)
 
     def promise(self, job: Job, sign: int = 1) -> None:
         """Count what a waiting job needs to start against the limits, but not as usage."""

@@ -5,12 +5,15 @@ in a pool: the nodes that a job can use. Idle devices elsewhere therefore hide n
 Where pools overlap, a victim is spared if the shares of its own pool would let it take the devices
 back.
 
+A service goes by priority instead, in every queue that exceeds its quota. So the others share only
+what the services leave.
+
 Only bound pods put running pods at risk: a placement or a reservation may never be bound, and
 `minResources` may never be used. These count only when they are what is taken.
 """
 
 from collections import Counter
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Hashable, Iterator, Mapping, Sequence
 from functools import partial
 from math import inf
 from typing import Final
@@ -31,6 +34,7 @@ from springtide.engine.gang_scheduler.queues import (
     unbound,
     uncreated,
 )
+from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.victims import Victim
 from springtide.model.columns import Bool
@@ -61,12 +65,17 @@ class Claim(msgspec.Struct, frozen=True):
     permits: Callable[[Victim, Loss], bool]
 
 
+def may_be_preempted(victim: Victim, _: Loss) -> bool:
+    """No quota protects a leader within its queue, so it is never left without its workers."""
+    return bool(victim.tasks) or not victim.cost.is_running
+
+
 class _Pool(msgspec.Struct, frozen=True, eq=False):
-    """A resource on some rows. `shares` are by the queue whose demand counts as unlimited."""
+    """A resource on some rows. `shares` caches the results of `_pool_shares`."""
 
     resource: str
     rows: Bool
-    shares: dict[str, Mapping[str, float]] = {}
+    shares: dict[Hashable, Mapping[str, float]] = {}
 
 
 class _Usage:
@@ -127,10 +136,13 @@ class ReclaimRules:
         for usage in self._usages.values():
             usage.update(job, tasks)
 
-    def claims(self, job: Job, count: int, queues: frozenset[str]) -> Iterator[Claim]:
+    def claims(
+        self, job: Job, count: int, queues: frozenset[str], *, also_preempts: bool
+    ) -> Iterator[Claim]:
         """Yield a job's claims against some queues, the one that is fairest to them first.
 
-        Only a quota is reclaimed for more than `count` pods.
+        Only a quota is reclaimed for more than `count` pods. If a service `also_preempts`, it
+        chooses among the jobs of its own queue too.
         """
         accounts, resource = self._shares.by_name, share_resource(job)
         queues = frozenset(
@@ -140,13 +152,16 @@ class ReclaimRules:
         )
         if not queues:
             return
+        if runs_service(job):
+            anywhere = queues | {job.queue} if also_preempts else queues
+            yield Claim(job, count, anywhere, partial(self._is_outranked, job))
         pool, later = self._pool(job, job.pending), uncreated(job, resource)
         used, tried = self._usage(resource).within(pool.rows), None
         # 1. Queues above their fair share of the pool.
         # 2. The idle devices of the pool may be scattered, or lack CPU. Since the job cannot use
         #    them, they must not count as its queue's share: divide as if it wanted everything.
         for unlimited in (_NO_QUEUE, job.queue) if count else ():
-            shares = self._pool_shares(pool, unlimited)
+            shares = self._pool_shares(pool, job, unlimited)
             borrowed = {name: used[name] - shares[name] - ROUNDING for name in queues}
             if borrowed != tried:
                 tried = borrowed
@@ -160,6 +175,13 @@ class ReclaimRules:
         yield Claim(
             entitled, len(entitled.pending), queues, partial(self._is_above_quota, resource)
         )
+
+    def _is_outranked(self, service: Job, victim: Victim, lost: Loss) -> bool:
+        if not self._shares.outranks(service, victim.job):
+            return False
+        if victim.job.queue == service.queue:
+            return may_be_preempted(victim, lost)
+        return self._is_above_quota(share_resource(service), victim, lost)
 
     def _is_above_quota(self, resource: str, victim: Victim, lost: Loss) -> bool:
         """A victim's own resource counts too, or a job that needs CPU could take deserved GPUs."""
@@ -182,6 +204,8 @@ class ReclaimRules:
         self, job: Job, pool: _Pool, borrowed: Mapping[str, float], victim: Victim, lost: Loss
     ) -> bool:
         owner, queue, resource = victim.job, victim.job.queue, pool.resource
+        if self._shares.outranks(owner, job):
+            return False
         if lost.pods[resource] >= borrowed[queue] or not self._is_above_quota(
             resource, victim, lost
         ):
@@ -194,7 +218,7 @@ class ReclaimRules:
         if other is pool:
             return True
         # Pools overlap. Spare a victim that could take the capacity back by the shares of its own.
-        resource, shares = other.resource, self._pool_shares(other, queue)
+        resource, shares = other.resource, self._pool_shares(other, owner, queue)
         used, needed = self._usage(resource).within(other.rows), requested(job.pending, resource)
         return (
             used[queue] - lost.pods[resource] > shares[queue] + ROUNDING
@@ -218,10 +242,14 @@ class ReclaimRules:
             self._by_kind[key] = pool
         return self._by_kind[key]
 
-    def _pool_shares(self, pool: _Pool, unlimited: str) -> Mapping[str, float]:
-        """Divide a pool. What a queue uses elsewhere counts against its quota and its limit."""
-        if unlimited in pool.shares:
-            return pool.shares[unlimited]
+    def _pool_shares(self, pool: _Pool, job: Job, unlimited: str) -> Mapping[str, float]:
+        """Divide a pool for a job, as if the queue `unlimited` wanted everything.
+
+        What a queue uses elsewhere counts against its quota and its limit.
+        """
+        key = unlimited, job.priority, self._shares.by_name[job.queue].queue.priority
+        if key in pool.shares:
+            return pool.shares[key]
         resource, tree, usage = pool.resource, self._shares.tree, self._usage(pool.resource)
         used, capacity = usage.within(pool.rows), int(usage.capacity @ pool.rows)
         wanted: dict[str, float] = dict(used)
@@ -239,8 +267,21 @@ class ReclaimRules:
             deserved = account.queue.deserved.get(resource, 0) - elsewhere
             demands[name] = Demand(guarantee, deserved, total)
             limits[name] = min(limit, capacity)
-        pool.shares[unlimited] = tree.fair_shares(limits[ROOT_QUEUE], demands)
-        return pool.shares[unlimited]
+        floors = self._out_of_reach(pool, job)
+        pool.shares[key] = tree.fair_shares_above(limits[ROOT_QUEUE], demands, floors)
+        return pool.shares[key]
+
+    def _out_of_reach(self, pool: _Pool, job: Job) -> Counter[str]:
+        """Return what the services that outrank a job hold of a pool, by queue."""
+        amounts: Counter[str] = Counter()
+        for service in self._session.jobs.values():
+            if not self._shares.outranks(service, job):
+                continue
+            for task in service.tasks:
+                if (row := self._session.row_of(task)) is not None and pool.rows[row]:
+                    for queue in self._shares.tree.paths[service.queue]:
+                        amounts[queue.name] += requested((task,), pool.resource)
+        return amounts
 
     def _pending(self, pool: _Pool) -> Counter[str]:
         """Return the requests of the jobs that still wait and could use a pool, by queue."""

@@ -51,7 +51,8 @@ class Reservations:
     """`plans` are the reserved placements by job, and `evictions` their victims by uid.
 
     `leaving` has the uids of pods that are expected to free their capacity. `since_s` also has
-    those that are overdue or may stay for long. An earlier leader has evicted the `inherited_victims`.
+    those that are overdue or may stay for long. Kueue or an earlier leader has evicted the
+    `inherited_victims`.
     """
 
     def __init__(self) -> None:
@@ -133,7 +134,9 @@ class Reservations:
                     )
 
     def _inherit_victims(self, session: Session) -> None:
-        """Find an earlier leader's victims: in its records, or by the pods that wait for them."""
+        """Find Kueue's victims, and an earlier leader's: in its records, or by the pods that wait."""
+        # Kueue admits the preemptor at once, while its victim may still be saving a checkpoint.
+        self.inherited_victims |= session.input.kueue.evicted
         nominations, awaited = session.input.nominations, set()
         for job in session.jobs.values():
             for task in job.pending:

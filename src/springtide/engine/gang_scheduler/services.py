@@ -9,6 +9,10 @@ def is_service(pod: Pod) -> bool:
     return pod.facts.is_service
 
 
+def runs_service(job: Job) -> bool:
+    return bool(job.tasks) and is_service(job.tasks[0].pod)
+
+
 def is_replica(pod: Pod) -> bool:
     """Return whether a pod is one of a ReplicaSet's interchangeable pods."""
     return pod.facts.is_replica

@@ -26,11 +26,10 @@ from springtide.engine.gang_scheduler.queues import (
     QueueShares,
     free_by_row,
     next_tasks,
-    requested,
     share_resource,
     unused_minimum,
 )
-from springtide.engine.gang_scheduler.services import is_service
+from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.gang_job import Job, Task, WaitReason
@@ -186,9 +185,10 @@ def _binds(shares: QueueShares, hold: Hold, job: Job) -> bool:
         return False
     if job.queue == starved.queue:
         return True
+    if shares.outranks(job, starved):
+        return False
     own, other = (shares.by_name[name].queue.priority for name in (job.queue, starved.queue))
-    is_in_quota = requested(next_tasks(job), resource) <= shares.unused_quota(job.queue, resource)
-    return hold.is_entitled and own <= other and not is_in_quota
+    return hold.is_entitled and own <= other and not shares.fits_quota(job)
 
 
 def _is_ahead(session: Session, hold: Hold, job: Job) -> bool:
@@ -239,7 +239,7 @@ def _may_end(other: Job, starved: Job) -> bool:
     """Return whether a job is worth waiting for. A service runs until it is preempted."""
     if other.queue == starved.queue and other.priority != starved.priority:
         return other.priority < starved.priority
-    return not (other.tasks and is_service(other.tasks[0].pod))
+    return not runs_service(other)
 
 
 def _nodes_after(

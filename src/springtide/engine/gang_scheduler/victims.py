@@ -17,6 +17,7 @@ from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.queues import requested
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang_job import Job, Task
+from springtide.model.team import AdmittedPod
 
 _PREEMPTABLE: Final = "volcano.sh/preemptable"
 _SYSTEM_CRITICAL_PRIORITY: Final = 2_000_000_000
@@ -27,6 +28,7 @@ Tier = tuple[bool, int, bool, bool]
 class EvictionCost(NamedTuple):
     """Compared field by field. A placement that is not bound yet is the cheapest to take back.
 
+    The `priority` of a job that Kueue has admitted is that of its Workload.
     A victim whose job may never run again `is_fatal`, and so is the last of its priority.
     """
 
@@ -67,7 +69,7 @@ def collect_victims(session: Session, excluded: Container[str]) -> list[Victim]:
             running = [task.pod for task in tasks if task.pod.node_name]
             cost = EvictionCost(
                 is_running=bool(running),
-                priority=job.priority,
+                priority=_priority(session, job, tasks),
                 is_fatal=any(map(session.input.ends_job, running)),
                 stops_job=stops_job,
                 work=lost_work(session, job, tasks),
@@ -107,6 +109,16 @@ def order_victims(
 def tasks_of(victims: Iterable[Victim]) -> dict[str, tuple[Job, Task]]:
     """Return the tasks by uid. A gang overlaps with its own surplus pods."""
     return {task.pod.uid: (victim.job, task) for victim in victims for task in victim.tasks}
+
+
+def admission_of(session: Session, tasks: Sequence[Task]) -> AdmittedPod | None:
+    """Return how Kueue has admitted pods, by the last one: helper pods come first."""
+    return session.input.kueue.admitted.get(tasks[-1].pod.uid) if tasks else None
+
+
+def _priority(session: Session, job: Job, tasks: Sequence[Task]) -> int:
+    admitted = admission_of(session, tasks)
+    return admitted.priority if admitted else job.priority
 
 
 def _bundle_cost(bundle: Sequence[Victim]) -> tuple[int, ...]:
@@ -150,7 +162,11 @@ def _placeholders(session: Session, job: Job, excluded: Container[str]) -> Itera
         # A job cannot work without the pods that it still lacks, so this costs as much as its end.
         work = lost_work(session, job, job.tasks)
         cost = EvictionCost(
-            is_running=True, priority=job.priority, is_fatal=False, stops_job=True, work=work
+            is_running=True,
+            priority=_priority(session, job, job.tasks),
+            is_fatal=False,
+            stops_job=True,
+            work=work,
         )
         yield Victim(job=job, tasks=(), rows=rows, cost=cost)
 

@@ -10,7 +10,7 @@ its node first, and then takes a rank that has left that node.
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, count, filterfalse
 from typing import ClassVar, Final
 
@@ -61,11 +61,9 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
             if task.rank not in rows or not session.allocate(job, task, rows[task.rank])
         ]
         if displaced:
-            placed = _placed_ranks(session, job) if rows else set()
-            wanted_back = [row for rank, row in rows.items() if rank not in placed]
-            scorer = _Scorer(session, job, preference, wanted_back)
+            scorer = _Scorer(session, job, preference, rows.values())
             for task in displaced:
-                allocate_best(session, job, task, scorer.scores(task))
+                self.choose(session, job, task, scorer.scores(task))
         if replicas:
             self._place_replicas(session, job, replicas, preference)
         return ""
@@ -80,19 +78,23 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
             scores = scorer.scores(task) + _TIE_BREAK * _PEER_PENALTY * (ranks.counts > 0)
             row = order.item(scores.take(order).argmax())
             if scores[row] > NO_FIT:
-                allocate_best(session, job, replace(task, rank=ranks.take(row, scores)), scores)
+                self.choose(session, job, replace(task, rank=ranks.take(row, scores)), scores)
+
+    def choose(self, session: Session, job: Job, task: Task, scores: Float64) -> None:
+        """Assign a task to the row with the highest score, if any fits."""
+        allocate_best(session, job, task, scores)
 
 
 class _Scorer:
     """Adds a job's preferences to the scores of a pod that does not simply return to its node."""
 
     def __init__(
-        self, session: Session, job: Job, preference: Preference, wanted_back: Sequence[int]
+        self, session: Session, job: Job, preference: Preference, peer_rows: Iterable[int]
     ) -> None:
         self._session = session
         self._job = job
         self._avoid = list(preference.avoid)
-        self._wanted_back = list(wanted_back)
+        self._peer_rows = list(peer_rows)
         self._homes = session.contention.home_costs(job)
         self._biases: dict[tuple[str, ...], Float64] = {}
 
@@ -110,7 +112,7 @@ class _Scorer:
     def _bias(self, task: Task) -> Float64:
         session = self._session
         bias = np.zeros(session.ledger.count)
-        bias[self._wanted_back] = -_PEER_PENALTY
+        bias[self._peer_rows] = -_PEER_PENALTY
         if task.pod.preferences.images:
             bonus = _IMAGE_BONUS if session.config.prefer_previous_node else _IMAGE_LOCALITY
             bias[session.has_image(task)] += bonus
@@ -126,8 +128,11 @@ class _VacantRanks:
     def __init__(self, session: Session, job: Job, preference: Preference) -> None:
         self._contention = session.contention
         self._preference = preference
-        self._taken = _placed_ranks(session, job)
-        self._taken.update(task.rank for task in job.tasks if not _takes_any_rank(task))
+        self._taken = {
+            session.held_ranks.get(task.pod.uid, task.rank)
+            for task in job.tasks
+            if session.row_of(task) is not None or not _takes_any_rank(task)
+        }
         self._by_row: dict[int, list[int]] = defaultdict(list)
         self.counts = np.zeros(session.ledger.count, np.int64)
         for rank, row in sorted(preference.rows.items()):
@@ -158,11 +163,6 @@ class _VacantRanks:
             return is_busy, self._contention.eviction_cost(previous[rank])
 
         return sorted(sorted(previous.keys() - self._taken), key=difficulty, reverse=True)
-
-
-def _placed_ranks(session: Session, job: Job) -> set[int]:
-    placed = (task for task in job.tasks if session.row_of(task) is not None)
-    return {session.held_ranks.get(task.pod.uid, task.rank) for task in placed}
 
 
 def _takes_any_rank(task: Task) -> bool:

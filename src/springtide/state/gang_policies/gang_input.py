@@ -16,6 +16,7 @@ from springtide.model.npu import NPU_CORE, ChipGrant, NpuNode, chip_mask, free_m
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.resources import amounts
+from springtide.model.team import KueuePods
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_evictions import is_volcano
 from springtide.state.gang_policies.fatal_evictions import VictimOwners
@@ -129,6 +130,7 @@ class GangInputBuilder:
             queues=tuple(map(demands.counted_queue, decoded.queues)),
             budgets=decoded.budgets,
             node_pods=pods_by_node,
+            kueue=_kueue_pods(decoded, jobs),
             gone_pods=find_gone_pods(decoded, state.tables.ledger),
             problems=tuple(
                 replace(problem, source=decoded.sources.get(problem.object, ""))
@@ -139,6 +141,15 @@ class GangInputBuilder:
                 )
             ),
         )
+
+
+def _kueue_pods(decoded: DecodedInput, jobs: Sequence[Job]) -> KueuePods:
+    """Kueue's decisions matter only while a job waits."""
+    if not (decoded.kueue and decoded.kueue.workloads and any(job.pending for job in jobs)):
+        return KueuePods()
+    from springtide.state.kueue.gang_pods import kueue_pods  # noqa: PLC0415 - slow to load
+
+    return kueue_pods(decoded.kueue, jobs)
 
 
 def _has_volcano_settings(decoded: DecodedInput, scheduler_name: str, state: ClusterState) -> bool:

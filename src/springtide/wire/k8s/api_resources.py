@@ -97,6 +97,10 @@ KUEUE_RESOURCES: Final = tuple(
     or resource.field_selector.endswith(f"={kueue_keys.CONFIG_MAP}")
 )
 """Kueue's objects and configuration, which the autoscaler watches as well."""
+KUEUE_QUOTAS: Final = tuple(
+    api for api in KUEUE_RESOURCES if api.kind in {"ClusterQueue", "Cohort", "Workload"}
+)
+"""`gang run` watches these to know which team is above its share."""
 GANG_SETTINGS: Final = next(
     api for api in RESOURCES if api.field_selector.endswith(f"={GANG_CONFIG_MAP}")
 )

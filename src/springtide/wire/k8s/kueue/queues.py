@@ -2,6 +2,7 @@
 
 from collections.abc import Sequence
 
+from springtide.base.resource_names import CPU
 from springtide.model import kueue
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.custom_objects import conditions_of
@@ -24,6 +25,7 @@ def to_cluster_queue(obj: CustomResource) -> kueue.ClusterQueue:
     return kueue.ClusterQueue(
         name=obj.metadata.name,
         cohort=spec.cohort_name or spec.cohort,
+        weight=_weight(spec.fair_sharing),
         groups=tuple(
             kueue.ResourceGroup(
                 frozenset(group.covered_resources), tuple(flavor.name for flavor in group.flavors)
@@ -54,7 +56,9 @@ def to_cluster_queue(obj: CustomResource) -> kueue.ClusterQueue:
 def to_cohort(obj: CustomResource) -> kueue.Cohort:
     spec = decode_part(obj.spec, schema.CohortSpec, "spec")
     return kueue.Cohort(
-        parent=spec.parent_name or spec.parent, quotas=_quotas(spec.resource_groups)
+        parent=spec.parent_name or spec.parent,
+        weight=_weight(spec.fair_sharing),
+        quotas=_quotas(spec.resource_groups),
     )
 
 
@@ -93,6 +97,11 @@ def to_check(obj: CustomResource) -> kueue.AdmissionCheck:
     return kueue.AdmissionCheck(
         controller=spec.controller_name, is_active=is_active or not obj.metadata.uid
     )
+
+
+def _weight(sharing: schema.FairSharing) -> float:
+    # A weight may be a fraction, like an amount of CPU.
+    return to_amount(CPU, sharing.weight, "spec.fairSharing.weight") / 1000
 
 
 def _stop_policy(policy: str) -> str:

@@ -60,6 +60,10 @@ class AdmissionScope(ApiStruct, frozen=True):
     admission_mode: str = ""
 
 
+class FairSharing(ApiStruct, frozen=True):
+    weight: Amount = 1
+
+
 class ClusterQueueSpec(ApiStruct, frozen=True, forbid_unknown_fields=True):
     """A field that is not known here may change what the queue admits."""
 
@@ -74,7 +78,7 @@ class ClusterQueueSpec(ApiStruct, frozen=True, forbid_unknown_fields=True):
     admission_checks: tuple[Name, ...] = ()
     admission_checks_strategy: CheckStrategy = CheckStrategy()
     admission_scope: AdmissionScope = AdmissionScope()
-    fair_sharing: Raw = ABSENT
+    fair_sharing: FairSharing = FairSharing()
 
 
 class ResourceUsage(ApiStruct, frozen=True):
@@ -102,7 +106,7 @@ class CohortSpec(ApiStruct, frozen=True, forbid_unknown_fields=True):
     parent_name: str = ""
     parent: str = ""
     resource_groups: tuple[ResourceGroup, ...] = ()
-    fair_sharing: Raw = ABSENT
+    fair_sharing: FairSharing = FairSharing()
 
 
 class LocalQueueSpec(ApiStruct, frozen=True):
