@@ -74,6 +74,6 @@ class ScaledGangs:
 
     @property
     def victims(self):
-        """Return the names of the jobs that the gang scheduler has begun to evict."""
+        """Return the names of the jobs that the gang scheduler has evicted."""
         events = (fields for event, fields in self.live.logged if event == "job")
-        return {e["job"].partition("/")[2] for e in events if e["message"].startswith("Evicting")}
+        return {e["job"].partition("/")[2] for e in events if e["message"].startswith("Evicted ")}
