@@ -35,6 +35,7 @@ nav:
       - guides/gang-volcano.md
       - guides/tune-preemption.md
       - guides/share-a-cluster.md
+      - guides/teams.md
       - guides/plan-gangs.md
       - concepts/return-to-node.md
   - Scale down safely:

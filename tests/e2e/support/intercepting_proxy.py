@@ -93,6 +93,8 @@ class InterceptingProxy:
         self._upstream_port = upstream_port
         self._holds: list[HeldRequest] = []
         self.throttling: Throttling | None = None
+        self.requests: set[tuple[str, str]] = set()
+        """The method and the path of every request so far."""
         context = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH)
         plane.authority.issue_cert("127.0.0.1").configure_cert(context)
         serving = asyncio.start_server(self._serve, "127.0.0.1", 0, ssl=context, backlog=1024)
@@ -135,6 +137,8 @@ class InterceptingProxy:
                 head = await reader.readuntil(b"\r\n\r\n")
                 length = _LENGTH.search(head)
                 body = await reader.readexactly(int(length[1]) if length else 0)
+                method, path = head.decode().split(" ", 2)[:2]
+                self.requests.add((method, path))
                 if self.throttling is not None and await self.throttling.refuses():
                     writer.write(_TOO_MANY_REQUESTS)
                     continue

@@ -73,6 +73,9 @@ class PeakBed:
             yield pool
         finally:
             pool.clear()
+        self.check_log()
+
+    def check_log(self):
         log = self.plane.processes.log("gang").read_text()
         assert "Traceback" not in log
         assert "forbidden" not in log
@@ -85,13 +88,21 @@ class PeakBed:
 
 
 @contextmanager
-def peak_bed(plane, folder):
+def peak_bed(plane, folder, *, stop_s=1):
     for item in yaml.safe_load_all((EXAMPLE / "preempt.yaml").read_text()):
         plane.create("/apis/scheduling.k8s.io/v1/priorityclasses", item)
     plane.create("/api/v1/namespaces", {"metadata": {"name": "volcano-system"}})
     grant(plane, chart_permissions(folder))
-    with stopping_kubelets(plane) as kubelets, intercepting_proxy(plane) as proxy:
+    with stopping_kubelets(plane, stop_s) as kubelets, intercepting_proxy(plane) as proxy:
         yield PeakBed(plane, kubelets, proxy)
+
+
+def pool_node(name, pool):
+    room = {"cpu": "96", "memory": "1Ti", "pods": "110", GPU: "8"}
+    ready = [{"type": "Ready", "status": "True"}]
+    labels = {"pool": pool, "kubernetes.io/hostname": name}
+    status = {"capacity": room, "allocatable": room, "conditions": ready}
+    return {"metadata": {"name": name, "labels": labels}, "status": status}
 
 
 class PeakPool:
@@ -104,14 +115,9 @@ class PeakPool:
         self.plane.create("/api/v1/namespaces", {"metadata": {"name": name}})
 
     def add_nodes(self, number):
-        room = {"cpu": "96", "memory": "1Ti", "pods": "110", GPU: "8"}
-        ready = [{"type": "Ready", "status": "True"}]
         for _ in range(number):
             name = f"{self.name}-{len(self._nodes)}"
-            labels = {"pool": self.name, "kubernetes.io/hostname": name}
-            status = {"capacity": room, "allocatable": room, "conditions": ready}
-            node = {"metadata": {"name": name, "labels": labels}, "status": status}
-            self.plane.create("/api/v1/nodes", node)
+            self.plane.create("/api/v1/nodes", pool_node(name, self.name))
             self._nodes.append(name)
 
     def template(self, app="train", *, gpus=8, stop_s=1, exit_code=143, name="main", **spec):

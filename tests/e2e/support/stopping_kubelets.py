@@ -16,11 +16,15 @@ _REMOVAL_S = 0.5
 
 
 class StoppingKubelets:
-    """Runs every bound pod. `pods` are by uid. A pod's annotations say how it reacts to SIGTERM."""
+    """Runs every bound pod. `pods` are by uid. A pod's annotations say how it reacts to SIGTERM.
 
-    def __init__(self, plane):
+    A pod without them takes `stop_s` to exit.
+    """
+
+    def __init__(self, plane, stop_s):
         self.pods = {}
         self._plane = plane
+        self._stop_s = stop_s
         self._begun = set()
 
     def end(self, pod, code):
@@ -60,7 +64,8 @@ class StoppingKubelets:
     def _stop(self, pod):
         metadata = pod["metadata"]
         annotations = metadata.get("annotations", {})
-        needs_s, grace_s = float(annotations.get(STOP_S, 1)), metadata["deletionGracePeriodSeconds"]
+        needs_s = float(annotations.get(STOP_S, self._stop_s))
+        grace_s = metadata["deletionGracePeriodSeconds"]
         time.sleep(min(needs_s, grace_s))
         self.end(pod, int(annotations.get(EXIT_CODE, 143)) if needs_s <= grace_s else 137)
         time.sleep(_REMOVAL_S)
@@ -95,8 +100,8 @@ def pod_path(pod):
 
 
 @contextmanager
-def stopping_kubelets(plane):
-    kubelets, is_over = StoppingKubelets(plane), threading.Event()
+def stopping_kubelets(plane, stop_s):
+    kubelets, is_over = StoppingKubelets(plane, stop_s), threading.Event()
     thread = threading.Thread(target=kubelets.watch, args=(is_over,))
     thread.start()
     try:
