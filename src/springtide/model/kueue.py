@@ -215,7 +215,8 @@ class KueueConfig(msgspec.Struct, frozen=True, kw_only=True):
     """What admission depends on in Kueue's Configuration.
 
     `frameworks` and `namespaces` are None for those of a default installation. `problem` says why
-    no admission can be predicted.
+    no admission can be predicted. It `limits_recovery` if a job that has lost its pods is evicted
+    after a timeout. That is None without `waitForPodsReady`, which Kueue 0.19 turns on by itself.
 
     `device_resources` has the resource that is charged for each DeviceClass, or '' if Kueue does not
     charge its devices by their number. It `maps_extended` if that also applies to a request for a
@@ -229,6 +230,7 @@ class KueueConfig(msgspec.Struct, frozen=True, kw_only=True):
     ignores_undeclared: bool = False
     has_fair_sharing: bool = False
     blocks_until_ready: bool = False
+    limits_recovery: bool | None = None
     requeues_by_creation: bool = False
     manages_unlabelled: bool = False
     frameworks: frozenset[str] | None = None

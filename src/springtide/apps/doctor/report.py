@@ -7,7 +7,7 @@ import msgspec
 Check = Literal[
     "versions", "availability", "permissions", "webhook", "certificates", "autoscaler",
     "metrics-adapter", "configuration", "registration", "vendors", "managed-resources", "locks",
-    "allocations", "pending-pods", "incomplete", "schedulers", "marks",
+    "allocations", "pending-pods", "incomplete", "schedulers", "marks", "kueue",
 ]  # fmt: skip
 
 

@@ -1,6 +1,6 @@
 """Reads a cluster and runs every check."""
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from springtide.apps.doctor import installation_checks as checks
 from springtide.apps.doctor.companion_checks import check_double_purchases
 from springtide.apps.doctor.device_checks import check_devices, config_notes, registered_resources
+from springtide.apps.doctor.kueue_checks import check_kueue
 from springtide.apps.doctor.mark_checks import check_marks
 from springtide.apps.doctor.pending_checks import check_pending
 from springtide.apps.doctor.plugin_checks import check_plugins
@@ -58,14 +59,7 @@ async def diagnose(
     error: Exception | None = cluster if isinstance(cluster, DocumentError) else None
     if isinstance(cluster, DecodedInput):
         try:
-            probes.findings += check_plugin_pods(cluster, now_s, notes)
-            probes.findings += check_scale_ups(cluster, deployments, now_s)
-            probes.findings += check_double_purchases(cluster)
-            probes.findings += check_schedulers(cluster)
-            probes.findings += check_split_jobs(cluster, notes)
-            probes.findings += check_volcano_claims(cluster, deployments, notes)
-            probes.findings += check_pending(cluster, now_s=now_s, clock=clock, notes=notes)
-            probes.findings += check_surges(cluster, deployments, now_s)
+            probes.findings += _check_input(cluster, listed or (), now_s, clock, notes)
         except (DocumentError, InvalidInputError) as invalid:
             error = invalid
     if error and not any(finding.object == "ConfigMap" for finding in probes.findings):
@@ -108,6 +102,26 @@ async def diagnose(
         notes=(*notes, *outlook),
         used_notes=(*notes, *(() if components else outlook)),
     )
+
+
+def _check_input(
+    cluster: DecodedInput,
+    listed: Sequence[api.Deployment],
+    now_s: float,
+    clock: Clock,
+    notes: list[str],
+) -> Iterator[Finding]:
+    """Run the checks that need all objects of the cluster."""
+    deployments = [item for item in listed if item.spec.replicas]
+    yield from check_plugin_pods(cluster, now_s, notes)
+    yield from check_scale_ups(cluster, deployments, now_s)
+    yield from check_double_purchases(cluster)
+    yield from check_schedulers(cluster)
+    yield from check_split_jobs(cluster, notes)
+    yield from check_volcano_claims(cluster, deployments, notes)
+    yield from check_pending(cluster, now_s=now_s, clock=clock, notes=notes)
+    yield from check_surges(cluster, deployments, now_s)
+    yield from check_kueue(cluster, listed, notes)
 
 
 async def _check_devices(

@@ -49,10 +49,12 @@ def find_contests(pods: Iterable[Pod], state: ClusterState, scheduler: str) -> I
     others = [pod for pod in kinds if pod.spec.scheduler_name != scheduler]
     if len(others) in {0, len(kinds)}:
         return
-    own = np.any([_usable(p, state) for p in kinds if p.spec.scheduler_name == scheduler], axis=0)
+    own = np.any(
+        [usable_rows(p, state) for p in kinds if p.spec.scheduler_name == scheduler], axis=0
+    )
     shared: dict[str, tuple[Pod, Bool]] = {}
     for pod in sorted(others, key=lambda pod: pod.key):
-        if (rows := own & _usable(pod, state)).any():
+        if (rows := own & usable_rows(pod, state)).any():
             first, earlier = shared.get(pod.spec.scheduler_name, (pod, rows))
             shared[pod.spec.scheduler_name] = first, earlier | rows
     names = state.tables.ledger.names
@@ -74,7 +76,8 @@ def _kinds(pods: Iterable[Pod], state: ClusterState) -> list[Pod]:
     return list(kinds.values())
 
 
-def _usable(pod: Pod, state: ClusterState) -> Bool:
+def usable_rows(pod: Pod, state: ClusterState) -> Bool:
+    """Return the nodes whose devices a pod could get if they were free."""
     tables, count = state.tables, state.tables.ledger.count
     resource, _ = accelerator_demand(pod, tables.framework.devices or DraObjects())
     pod_class = state.classifier.class_of(replace(pod, node_name="", made_claims=()))

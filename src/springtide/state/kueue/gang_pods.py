@@ -12,7 +12,8 @@ from springtide.model.kueue import ClusterQueue, Cohort, FlavorResource, KueueOb
 from springtide.model.team import AdmittedPod, KueuePods, Share, Team
 from springtide.state.kueue.topology import job_keys
 
-_NO_DEVICES: Final = frozenset({CPU, "memory", "ephemeral-storage", "pods"})
+NO_DEVICES: Final = frozenset({CPU, "memory", "ephemeral-storage", "pods"})
+"""Any other resource with a quota is taken for devices."""
 
 
 def kueue_pods(objects: KueueObjects, jobs: Iterable[Job]) -> KueuePods:
@@ -52,7 +53,7 @@ def _charge(workload: Workload, job: Job, task: Task) -> tuple[FlavorResource, f
     def fit(charge: tuple[FlavorResource, float]) -> tuple[bool, bool, bool]:
         # Kueue may charge devices under another name, as it does for DRA.
         (_, resource), amount = charge
-        return resource == job.resource, amount > 0 and resource not in _NO_DEVICES, resource == CPU
+        return resource == job.resource, amount > 0 and resource not in NO_DEVICES, resource == CPU
 
     key, amount = max(charges, key=fit, default=(("", ""), 0.0))
     return key, amount if task.count or not job.resource else 0

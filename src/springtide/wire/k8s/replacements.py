@@ -72,8 +72,11 @@ def _job_policy(job: schema.Job) -> ReplacementPolicy:
     )
 
 
-def eviction_action(raw: msgspec.Raw) -> str:
-    """Return the worst action that a podFailurePolicy may take for an evicted pod."""
+def eviction_action(raw: msgspec.Raw, *, is_suspension: bool = False) -> str:
+    """Return the worst action that a podFailurePolicy may take for an evicted pod.
+
+    The pods of a suspended Job do not get the condition DisruptionTarget.
+    """
     try:
         policy = msgspec.json.decode(raw, type=_FailurePolicy | None) if is_present(raw) else None
     except msgspec.DecodeError:
@@ -87,6 +90,8 @@ def eviction_action(raw: msgspec.Raw) -> str:
             if may_match and rule.action.startswith("Fail"):
                 return rule.action
             may_count |= may_match and rule.action == "Count"
-        elif _ConditionPattern("DisruptionTarget") in (rule.on_pod_conditions or ()):
+        elif not is_suspension and _ConditionPattern("DisruptionTarget") in (
+            rule.on_pod_conditions or ()
+        ):
             return "Count" if may_count and rule.action == "Ignore" else rule.action
     return "Count"

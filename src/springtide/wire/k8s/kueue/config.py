@@ -3,6 +3,7 @@
 from collections.abc import Mapping
 from typing import Final
 
+from springtide.base.durations import parse_duration_ns
 from springtide.model.kueue import KueueConfig, Transformation
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
@@ -84,6 +85,7 @@ def _to_config(data: bytes) -> KueueConfig:
         has_fair_sharing=is_enabled(config.fair_sharing),
         blocks_until_ready=wait is not None
         and (is_v1beta1 if wait.block_admission is None else wait.block_admission),
+        limits_recovery=_limits_recovery(wait) if wait else None,
         requeues_by_creation=requeuing is not None and requeuing.timestamp == "Creation",
         manages_unlabelled=config.manage_jobs_without_queue_name,
         frameworks=frozenset(config.integrations.frameworks or ("batch/job",)),
@@ -94,6 +96,15 @@ def _to_config(data: bytes) -> KueueConfig:
         if disabled
         else "",
     )
+
+
+def _limits_recovery(wait: schema.WaitForPodsReady) -> bool:
+    """Without a `recoveryTimeout`, the `timeout` applies."""
+    try:
+        return wait.recovery_timeout is None or parse_duration_ns(wait.recovery_timeout) > 0
+    except ValueError as error:
+        reason = "it is not a duration; write one such as 30m."
+        raise MalformedObjectError("waitForPodsReady.recoveryTimeout", reason) from error
 
 
 def _device_resources(config: schema.Configuration) -> dict[str, str]:

@@ -233,6 +233,7 @@ class RequeuingStrategy(ApiStruct, frozen=True):
 
 class WaitForPodsReady(Switch, frozen=True):
     block_admission: bool | None = None
+    recovery_timeout: str | None = None
     requeuing_strategy: RequeuingStrategy | None = None
 
 
