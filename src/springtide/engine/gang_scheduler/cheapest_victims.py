@@ -27,7 +27,7 @@ from springtide.engine.gang_scheduler.queues import (
 )
 from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
-from springtide.engine.gang_scheduler.teams import TeamUsage, has_teams, losses
+from springtide.engine.gang_scheduler.teams import losses
 from springtide.engine.gang_scheduler.victims import Victim
 from springtide.model.columns import Bool
 from springtide.model.gang_job import Job
@@ -149,9 +149,9 @@ def _fairness(
     planner: EvictionPlanner, plan: JointPlan, victims: Sequence[Victim]
 ) -> Callable[[Iterable[Victim]], bool]:
     """Return a test that no team loses more than in a plan whose victims were chosen by turns."""
-    by_queue = any(runs_service(step.job) for step in plan.steps)
-    if has_teams(planner.session, victims, by_queue=by_queue):
-        lost = partial(losses, TeamUsage(planner.session, planner.shares), by_queue=by_queue)
+    if planner.teams:
+        by_queue = any(runs_service(step.job) for step in plan.steps)
+        lost = partial(losses, planner.teams, by_queue=by_queue)
         if len(lost(victims)) > 1:
             limits = lost(plan.victims)
             return lambda chosen: lost(chosen) <= limits

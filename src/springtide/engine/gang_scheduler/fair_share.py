@@ -43,7 +43,7 @@ from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
 from springtide.engine.gang_scheduler.return_hold import UnusableHolds, nominate_previous_nodes
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Hold, Starvation, barred, behind
-from springtide.engine.gang_scheduler.teams import neediest_first
+from springtide.engine.gang_scheduler.teams import neediest_first, team_usage
 from springtide.engine.gang_scheduler.victims import collect_victims
 from springtide.model.gang import VOLCANO_GENERATED_PREFIX
 from springtide.model.gang_job import (
@@ -334,6 +334,7 @@ class _Cycle:
             shares=self.shares,
             reservations=reservations,
             starvation=self._starvation,
+            teams=team_usage(session, self.shares, jobs),
             jobs=jobs,
             evicts_for=self._evicts_for,
             getting_nodes=self._node_wait.waiting,

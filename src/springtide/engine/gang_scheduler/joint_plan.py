@@ -20,6 +20,7 @@ from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
 from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Starvation, behind
+from springtide.engine.gang_scheduler.teams import TeamUsage
 from springtide.engine.gang_scheduler.victims import Tier, Victim
 from springtide.model.gang_job import EvictionReason, Job, MissReason, Task
 
@@ -85,6 +86,7 @@ class EvictionPlanner(msgspec.Struct, frozen=True, kw_only=True):
     shares: QueueShares
     reservations: Reservations
     starvation: Starvation
+    teams: TeamUsage | None
     jobs: Sequence[Job]
     evicts_for: EvictionPolicy
     getting_nodes: Collection[str]
@@ -142,7 +144,10 @@ class _Pass:
         self._displaced: set[str] = set()
         self._claimable: dict[Hashable, int] = {}
         rules = ReclaimRules(session, shares, planner.jobs)
-        self._search_among = partial(VictimSearch, session, shares, rules, self._reservations)
+        teams = planner.teams and planner.teams.copy()
+        self._search_among = partial(
+            VictimSearch, session, shares, rules, self._reservations, teams=teams
+        )
         self._victims = victims
         self._search = self._search_among(victims)
 

@@ -37,7 +37,7 @@ from springtide.engine.gang_scheduler.services import (
     runs_service,
 )
 from springtide.engine.gang_scheduler.session import Session
-from springtide.engine.gang_scheduler.teams import TeamUsage, Turns, has_teams
+from springtide.engine.gang_scheduler.teams import TeamUsage, Turns
 from springtide.engine.gang_scheduler.victims import Victim, order_victims, tasks_of
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.model.gang import VOLCANO_GENERATED_PREFIX
@@ -94,6 +94,7 @@ class VictimSearch:
         reservations: Reservations,
         victims: Sequence[Victim],
         *,
+        teams: TeamUsage | None,
         ignores_budgets: bool = False,
     ) -> None:
         self._session = session
@@ -107,8 +108,8 @@ class VictimSearch:
             for row in victim.rows:
                 self._on_row[row].append(victim)
         self._orders: dict[Hashable, dict[Victim, None]] = {}
-        self._turns: dict[Hashable, Turns | None] = {}
-        self._usage: TeamUsage | None = None
+        self._turns: dict[Hashable, Turns] = {}
+        self._teams = teams
         self._budgets = EvictionBudgets(() if ignores_budgets else session.input.budgets)
         self.has_met_budget = False
         self._evicted: list[Pod] = []
@@ -171,10 +172,10 @@ class VictimSearch:
         self._rules.update(job, tasks)
         for owner, task in released:
             self._rules.update(owner, (task,))
-        if self._usage:
-            self._usage.charge(job, tasks)
+        if self._teams:
+            self._teams.charge(job, tasks)
             for owner, task in released:
-                self._usage.charge(owner, (task,), -1)
+                self._teams.charge(owner, (task,), -1)
         self._evicted += self._budgeted(released)
         for order in self._orders.values():
             for victim in plan.victims:
@@ -299,11 +300,9 @@ class VictimSearch:
             ]
             order = order_victims(self._session, victims, resource, amount)
             self._orders[key] = dict.fromkeys(order)
-            self._turns[key] = None
-            if has_teams(self._session, order, by_queue=by_queue):
-                self._usage = self._usage or TeamUsage(self._session, self._shares)
-                self._turns[key] = Turns(self._usage, order, by_queue=by_queue)
-        return self._orders[key], self._turns[key]
+            if self._teams:
+                self._turns[key] = Turns(self._teams, order, by_queue=by_queue)
+        return self._orders[key], self._turns.get(key)
 
     def _permitted(self, claim: Claim, victims: Iterable[Victim]) -> Iterator[Victim]:
         """Skip victims once their queue has lost what it borrowed, or a budget is used up."""

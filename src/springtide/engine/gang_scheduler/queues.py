@@ -1,7 +1,7 @@
 """Queue accounting: what each queue uses, may use, and is entitled to in the whole cluster.
 
 Fair shares are computed per accelerator resource, and on CPU for jobs without accelerators. A queue
-may borrow beyond its fair share up to its limit.
+may borrow beyond its fair share up to its limit. What inference uses belongs to its queue's share.
 """
 
 import heapq
@@ -118,8 +118,9 @@ class QueueShares:
         self._guarantees: dict[tuple[str, str], tuple[int, list[QueueAccount]]] = {}
         self.capacity = {resource: _capacity(session, resource) for resource in self._resources}
         self._count(jobs, pending)
+        services = self._foremost_services(jobs)
         for resource in self._resources:
-            self._divide(resource)
+            self._divide(resource, services)
 
     def problem(self, job: Job) -> str:
         """Return why a job's queue takes no jobs, or ''."""
@@ -281,7 +282,20 @@ class QueueShares:
                     account.used[resource] += used
                     account.demand[resource] += used + more
 
-    def _divide(self, resource: str) -> None:
+    def _foremost_services(self, jobs: Collection[Job]) -> list[Job]:
+        """Return the running services that outrank all training."""
+        highest: dict[str, Job] = {}
+        services = []
+        for job in jobs if len(self.accounts) > 2 else ():  # noqa: PLR2004 - the root and one queue
+            if runs_service(job):
+                services.append(job)
+            elif job.tasks and job.priority >= highest.get(job.queue, job).priority:
+                highest[job.queue] = job
+        if not highest:
+            return []
+        return [job for job in services if all(self.outranks(job, o) for o in highest.values())]
+
+    def _divide(self, resource: str, services: Sequence[Job]) -> None:
         capacity, demands = self.capacity[resource], {}
         for parent in self.accounts:
             children = [self.by_name[queue.name] for queue in self.tree.children[parent.queue.name]]
@@ -300,8 +314,14 @@ class QueueShares:
                 demands[queue.name] = Demand(own, queue.deserved.get(resource, 0), demand)
         total = min(capacity, self.by_name[ROOT_QUEUE].limit.get(resource, capacity))
         shares = self.tree.fair_shares(total, demands)
-        for name, quota in self.tree.quotas(shares, demands).items():
-            self.by_name[name].fair_share[resource] = shares[name]
+        quotas, floors = self.tree.quotas(shares, demands), Counter[str]()
+        for job in services:
+            for queue in self.tree.paths[job.queue][:-1]:
+                floors[queue.name] += requested(job.running, resource)
+        if floors:
+            shares = self.tree.fair_shares_above(total, demands, floors)
+        for name, quota in quotas.items():
+            self.by_name[name].fair_share[resource] = max(shares[name], quota)
             self.by_name[name].quota[resource] = quota
 
 

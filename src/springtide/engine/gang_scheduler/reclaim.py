@@ -279,7 +279,7 @@ class ReclaimRules:
                 continue
             for task in service.tasks:
                 if (row := self._session.row_of(task)) is not None and pool.rows[row]:
-                    for queue in self._shares.tree.paths[service.queue]:
+                    for queue in self._shares.tree.paths[service.queue][:-1]:
                         amounts[queue.name] += requested((task,), pool.resource)
         return amounts
 

@@ -11,6 +11,7 @@ from math import inf
 from typing import Final, NamedTuple, Self
 
 from springtide.engine.gang_scheduler.queues import ROUNDING, QueueShares, share_resource
+from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.victims import Victim, admission_of
 from springtide.model.gang_job import Job, Task
@@ -155,11 +156,12 @@ def losses(usage: TeamUsage, victims: Iterable[Victim], *, by_queue: bool) -> Co
     return lost
 
 
-def has_teams(session: Session, victims: Iterable[Victim], *, by_queue: bool) -> bool:
-    """Return whether the victims may belong to several teams."""
-    if session.input.kueue.admitted:
-        return True
-    return by_queue and len({victim.job.queue for victim in victims}) > 1
+def team_usage(session: Session, shares: QueueShares, waiting: Iterable[Job]) -> TeamUsage | None:
+    """Return the usage, unless these jobs have no teams to choose from."""
+    has_queues = len({job.queue for job in session.jobs.values()}) > 1
+    if session.input.kueue.admitted or (has_queues and any(map(runs_service, waiting))):
+        return TeamUsage(session, shares)
+    return None
 
 
 class _Admitted(NamedTuple):
@@ -181,7 +183,7 @@ def neediest_first(session: Session, shares: QueueShares, jobs: Sequence[Job]) -
             amount = sum(pod.amount for pod in pods if pod.team == admitted.team)
             members = groups[job.queue, job.priority].setdefault(admitted.team, [])
             members.append(_Admitted(admitted.priority, position, amount))
-    if not groups:
+    if sum(len(members) for teams in groups.values() for members in teams.values()) <= 1:
         return jobs
     ordered, usage = list(jobs), TeamUsage(session, shares)
     for teams in groups.values():

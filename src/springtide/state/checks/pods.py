@@ -25,7 +25,7 @@ from springtide.model.accelerators import (
     VOLCANO_PREFIXES,
 )
 from springtide.model.admission import AdmissionState
-from springtide.model.gang import VOLCANO_SCHEDULER, GangApi
+from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER, GangApi
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resources import lookup
@@ -314,9 +314,16 @@ class PodChecks:
             yield Gap(problem.message, problem.resources)
         group = gang.group if gang else None
         queue = (group and group.queue) or pod.annotations.get(QUEUE_ANNOTATION, "")
-        if queue not in {"", "default"} and not self._decoded.queues and not pod.node_name:
+        if queue not in {"", "default"} and not pod.node_name and self._lacks_queues(pod):
             message = f"its Volcano queue {queue} is not in the input."
             yield Gap(message, (f"queues.{GangApi.VOLCANO}",))
+
+    def _lacks_queues(self, pod: Pod) -> bool:
+        """For the gang scheduler, any name is a queue in a cluster without Queue objects."""
+        decoded = self._decoded
+        is_read = decoded.is_live and "Queue" not in decoded.forbidden_kinds
+        has_none = is_read or "Queue" in decoded.listed_kinds
+        return not (decoded.queues or (has_none and pod.spec.scheduler_name == GANG_SCHEDULER))
 
     def _topology_gaps(self, pod: Pod) -> Iterator[Gap]:
         applied: Container[str] = (

@@ -25,17 +25,26 @@ def kueue_pods(objects: KueueObjects, jobs: Iterable[Job]) -> KueuePods:
                 workloads[workload.namespace, key] = workload
 
     def workload_of(job: Job, task: Task) -> Workload | None:
-        keys = (*job_keys(task.pod), (task.pod.namespace, job.workload))
-        return next(filter(None, map(workloads.get, keys)), None)
+        for key in job_keys(task.pod):
+            if key in workloads:
+                return workloads[key]
+        return workloads.get((task.pod.namespace, job.workload))
 
     team_of = cache(_Teams(objects).of)
     admitted, evicted = {}, set()
     for job in jobs:
+        alike: dict[tuple[str, str | None, int], AdmittedPod] = {}
         for task in job.tasks:
-            if (found := workload_of(job, task)) and found.cluster_queue:
+            found = workload_of(job, task)
+            if found is None or not found.cluster_queue:
+                continue
+            kind = found.name, task.pod.labels.get(POD_SET_LABEL), task.count
+            if kind not in alike:
                 quota, amount = _charge(found, job, task)
-                team = team_of(found.cluster_queue, quota)
-                admitted[task.pod.uid] = AdmittedPod(found.priority, team, amount)
+                alike[kind] = AdmittedPod(
+                    found.priority, team_of(found.cluster_queue, quota), amount
+                )
+            admitted[task.pod.uid] = alike[kind]
         for task in job.terminating:
             if (found := workload_of(job, task)) and found.is_evicted:
                 evicted.add(task.pod.uid)

@@ -412,3 +412,20 @@ def test_why_tells_both_jobs_of_the_room_for_lost_ranks(reports):
 
     assert f"room on b is reserved until {at(20)} for the pods that the running job" in later
     assert "is below its minimum" in say(reports, objects, "job/train")
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "listed", "is_incomplete"),
+    [(GANG, ["QueueList"], False), (GANG, [], True), ("volcano", ["QueueList"], True)],
+)
+def test_a_queue_needs_no_object_in_a_cluster_that_has_none(
+    reports, scheduler, listed, is_incomplete
+):
+    job = new_job(scheduler=scheduler)
+    annotations = {"scheduling.volcano.sh/queue-name": "team"}
+    job["spec"]["template"]["metadata"] = {"annotations": annotations}
+    lists = [{"apiVersion": VOLCANO, "kind": kind, "items": []} for kind in listed]
+
+    _, text = reports.text("why", [*NODES, *lists, job])
+
+    assert ("team is not in the input" in " ".join(text.split())) == is_incomplete

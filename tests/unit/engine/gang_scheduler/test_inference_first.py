@@ -15,7 +15,7 @@ class Teams(GangCluster):
     """Recreates evicted pods, as their controllers do."""
 
     def __init__(self, nodes, *, allows=None, **queues):
-        action = FairShare(waits_for_pods=False, **(allows or {}))
+        self.action = action = FairShare(waits_for_pods=False, **(allows or {}))
         names = (f"n{index}" for index in range(nodes))
         super().__init__(*names, resource=GPU, scheduler=GangScheduler(policy_for, (action,)))
         for name, spec in queues.items():
@@ -127,6 +127,8 @@ def test_teams_share_what_a_service_leaves():
     cluster = Teams(10).serve("default", 6).train("a", 4).train("b", 4)
 
     assert cluster.running("chat", "a", "b") == [6, 2, 2]
+    shares = {item.queue.name: item.fair_share[GPU] for item in cluster.action.accounts}
+    assert shares == {"default": 48, "a": 16, "b": 16}
 
 
 def test_a_service_gets_a_node_that_is_being_freed_before_a_needier_team():
