@@ -231,6 +231,8 @@ def gang(workspace):
     set that of `own`. `retried` has used one of three retries.
     """
     items = [*stored_objects(FIXTURES, "gang"), *job_with_retries("new")]
+    (web,) = (item for item in items if item["kind"] == "Pod" and name_of(item) == "web-0")
+    stored_cost = web["metadata"]["annotations"][DELETION_COST]
     with (
         fake_cluster(workspace, items) as cluster,
         run_gang(workspace, FIXTURES, cluster, "run") as (main, _),
@@ -239,7 +241,7 @@ def gang(workspace):
         def has_acted():
             return (
                 not cluster.get("Pod", "half-0")
-                and not deletion_costs(cluster)["web-0"]
+                and deletion_costs(cluster)["web-0"] != stored_cost
                 and not pre_pull_count(cluster)
                 and "t/new" in retries_left(cluster)
             )

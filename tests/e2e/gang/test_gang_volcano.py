@@ -18,6 +18,7 @@ from tests.e2e.support.controlplane import control_plane
 from tests.e2e.support.guide_peak import GuidePeak, Supply, nodes_of
 from tests.e2e.support.npu_cluster import EXAMPLE, PODS
 from tests.e2e.support.volcano_cluster import BATCH_JOBS, GPU, PARTIAL_GANG_S, USERS, VolcanoCluster
+from tests.support.builders.gang_objects import api_object
 from tests.support.harness.polling import consistently, eventually
 
 pytestmark = [pytest.mark.timeout(400), pytest.mark.volcano]
@@ -143,6 +144,21 @@ def test_a_queue_reclaims_while_nodes_that_it_cannot_use_are_idle(cluster, job):
     cluster.wait("infer", 1)
     # The gang restarts at once on the idle nodes.
     eventually(lambda: cluster.running(job), before.isdisjoint)
+
+
+def test_inference_goes_by_its_priority_between_queues_without_a_quota(cluster, plane, job):
+    version = "scheduling.volcano.sh/v1beta1"
+    plane.create(f"/apis/{version}/queues", api_object(version, "Queue", job, spec={"weight": 1}))
+    cluster.use_nodes(*GPU_NODES)
+    options = {"policy": None, "requests": {GPU: 8}, "priorityClassName": "training"}
+    cluster.submit_job(job, 3, minimum=1, queue=job, **options)
+    cluster.wait(job, 3)
+
+    cluster.deploy("infer", 3, requests={GPU: 8}, priority="inference")
+
+    cluster.wait("infer", 3)
+    replicas = cluster.running("infer")
+    consistently(lambda: cluster.running("infer"), replicas.__eq__, for_s=8)
 
 
 @pytest.mark.parametrize(
