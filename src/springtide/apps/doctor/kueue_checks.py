@@ -146,7 +146,7 @@ def _check_quotas(
             if owned < total and quota.borrowing_limit != 0:
                 message = (
                     f"It owns {own}, and its cohort has {format_amount(resource, total)}. "
-                    f"While {join_truncated(teams)} train, {workload_name(pod)} may stop growing there."
+                    f"So {workload_name(pod)} cannot take the rest from jobs of {join_truncated(teams)}."
                 )
                 remedy = (
                     "Move the teams' nominalQuota to this queue, and give them a fairSharing.weight. "
