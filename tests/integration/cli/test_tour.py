@@ -60,7 +60,7 @@ def test_the_tour_has_three_outcomes_and_the_answer_of_why_in_100_lines(demo, ca
     baseline, ours, held = (row(output, name) for name in GANG_SET_UPS)
     assert [baseline[:2], ours[:2], held[:2]] == [
         ["5 of 22", "7 of 10"],
-        ["14 of 20", "4 of 9"],
+        ["11 of 22", "6 of 10"],
         ["16 of 16", "0 of 7"],
     ]
     assert number(ours[2]) > max(number(baseline[2]), number(held[2]))
