@@ -21,6 +21,8 @@ UNSCHEDULABLE = "Unschedulable"
 EXTENDED_CLAIM = "<extended-resources>"
 """Stands for the name of the claim that kube-scheduler makes for a pod's extended resources."""
 """The reason of a pod for which autoscalers add nodes."""
+ALL_PEERS = 0
+"""The minimum of a group that needs every one of its pods."""
 _ALLOCATION_FAILED = "UnexpectedAdmissionError"
 
 
@@ -205,6 +207,8 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `deleted`, `grace_s`: the deletion timestamp and the termination grace period.
     - `local_volumes`: the names of hostPath and disk-backed emptyDir volumes.
     - `has_visible_devices`: a container's NVIDIA_VISIBLE_DEVICES names GPUs, or has an unknown value.
+    - `peers_min`: how many pods its launcher waits for, itself included, or `ALL_PEERS`; set only
+      if the pod is not bound, and its command or environment says so.
     """
 
     namespace: str
@@ -245,6 +249,7 @@ class Pod(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     local_volumes: tuple[str, ...] = ()
     has_visible_devices: bool = False
     operator_facts: WorkloadFacts | None = None
+    peers_min: int | None = None
 
     @property
     def facts(self) -> WorkloadFacts:

@@ -22,6 +22,9 @@ _PARENT_LABELS: Final = {
     for row in WORKLOAD_KINDS.values()
     if row.owns_indirectly and not row.borrows_labels
 }
+_PARENT_ROWS: Final = [
+    row for row in WORKLOAD_KINDS.values() if row.named_children and row.name_labels
+]
 
 
 def workload_name(pod: Pod) -> str:
@@ -39,6 +42,21 @@ def workload_name(pod: Pod) -> str:
     implied = implied_owners(owner, labels) if owner.kind == "ReplicaSet" else iter(())
     kind, name = next(implied, (owner.kind, owner.name))
     return f"{kind}/{pod.namespace}/{name}"
+
+
+def job_name(pod: Pod) -> str:
+    """Like `workload_name`, but a child such as an MPIJob's launcher has the name of its parent.
+
+    A dump of nodes and pods shows that parent only by the child's name, which a label confirms.
+    """
+    name = workload_name(pod)
+    for row in _PARENT_ROWS:
+        if pod.owner is None or name.partition("/")[0] not in row.named_children:
+            continue
+        parent = row.parent_name(pod.owner)
+        if parent and parent in map(pod.labels.get, row.name_labels):
+            return f"{row.kind}/{pod.namespace}/{parent}"
+    return name
 
 
 def cron_job(pod: Pod) -> str:

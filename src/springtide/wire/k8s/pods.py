@@ -36,6 +36,7 @@ from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE, to_owner
 from springtide.wire.k8s.pod_affinity import merge_label_keys
 from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.preferences import to_preferences
+from springtide.wire.k8s.rendezvous import peers_min
 from springtide.wire.k8s.schema.pods import Probe
 from springtide.wire.k8s.visible_devices import has_visible_devices
 
@@ -113,6 +114,7 @@ def to_pod(pod: schema.Pod, cache: DecodeCache, *, is_manifest: bool = False) ->
         has_visible_devices=has_visible_devices(pod.spec.containers + pod.spec.init_containers),
         gang_links=gang_links(metadata, pod.spec, owner),
         operator_facts=operator_facts(metadata, owner),
+        peers_min=None if pod.spec.node_name else peers_min(pod.spec.containers),
         preferences=to_preferences(
             pod.spec, cache, labels=metadata.labels if is_manifest else None
         ),

@@ -12,13 +12,12 @@ from springtide.apps.why.selection.pod_selection import has_devices, runs_well
 from springtide.model.accelerators import accelerator_family, is_unknown_device
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
-from springtide.state.pod_owners import PodOwners, workload_name
+from springtide.state.pod_owners import PodOwners, job_name, workload_name
 from springtide.state.timeline.containers import failed_attempts
 from springtide.state.timeline.steps import PodPrediction
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.status import Phase, status_of
-from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.dormant import stated_failure
 from springtide.wire.k8s.job_endings import ending_of
 
@@ -54,14 +53,7 @@ def _whole_job(pod: Pod, owners: PodOwners) -> str:
         # Each run of a CronJob is a job of its own.
         if outermost is not entry and outermost.key.kind != "CronJob":
             return outermost.key.label
-    # A dump of nodes and pods shows that parent only by the child's name, which a label confirms.
-    for row in TABLE:
-        if pod.owner is None or kind not in row.named_children:
-            continue
-        parent = row.parent_name(pod.owner)
-        if parent and parent in map(pod.labels.get, row.name_labels):
-            return f"{row.kind}/{namespace}/{parent}"
-    return label
+    return job_name(pod)
 
 
 def _has_troubled_pod(evaluation: Evaluation, pods: Sequence[Pod]) -> bool:

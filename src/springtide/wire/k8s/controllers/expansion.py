@@ -18,6 +18,7 @@ from springtide.wire.k8s.gang_links import gang_links
 from springtide.wire.k8s.pod_affinity import merge_label_keys
 from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.preferences import to_preferences
+from springtide.wire.k8s.rendezvous import peers_min
 from springtide.wire.k8s.workloads import WorkloadKey
 
 
@@ -104,7 +105,7 @@ class WorkloadExpander:
         owner = Owner(kind=key.kind, name=key.name, uid=uid)
         own_links = gang_links(metadata, spec, owner)
         pod_spec = with_exclusive_units(missing_role.spec)
-        facts = operator_facts(metadata, owner)
+        facts, peers = operator_facts(metadata, owner), peers_min(spec.containers)
         preferences = to_preferences(spec, self._cache, labels=metadata.labels)
         # A gang with pods that exist has started, so only wholly new replicas form one.
         total = sum(desired.count for desired in missing.state.roles)
@@ -133,6 +134,7 @@ class WorkloadExpander:
                 created=entry.workload.metadata.creation_timestamp or "",
                 gang_links=links,
                 operator_facts=facts,
+                peers_min=peers,
                 preferences=preferences,
                 priority_class=spec.priority_class_name,
                 has_deadline=spec.active_deadline_seconds is not None,

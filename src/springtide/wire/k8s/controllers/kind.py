@@ -3,15 +3,15 @@
 Paths are written as in error messages; `*` selects every entry of a list or map.
 """
 
-from collections import Counter
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections import Counter, defaultdict
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from enum import Enum
 from typing import ClassVar, Final, Protocol
 
 from msgspec import Struct
 
-from springtide.model.pod import Owner, Pod
+from springtide.model.pod import ALL_PEERS, Owner, Pod
 from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, When
 from springtide.wire.k8s.workloads import WorkloadKey
@@ -153,6 +153,14 @@ class ChildSpec(Struct, frozen=True, kw_only=True):
     pod: Field
     spec: Field = Field(None)
     error: str = ""
+
+
+class PeerGroup(Struct, frozen=True):
+    """Pods of which none works until `minimum` of them run. `name` tells a job's groups apart."""
+
+    pods: Sequence[Pod]
+    minimum: int = ALL_PEERS
+    name: str = ""
 
 
 class Update(Protocol):
@@ -329,6 +337,13 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
         """Yield which roles wait for which others before their pods are created."""
         yield from ()
 
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        """Yield those of a job's pods that are known to work only together.
+
+        `root` is absent if the input has only the pods.
+        """
+        yield from ()
+
     def role_of(self, labels: Mapping[str, str]) -> str:
         """Return the `label_value` of the role of a pod or a child with these labels, or ''."""
         for key in self.role_labels:
@@ -434,6 +449,25 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
     def cleanup(self, root: Field) -> Cleanup | None:
         """Return what becomes of the pods after its end, or None if they may still work."""
         return Cleanup(0)
+
+
+def stated_minimum(pods: Iterable[Pod]) -> int | None:
+    """Return the lowest number of pods that the launcher of one of these waits for, if any says."""
+    stated = {pod.peers_min for pod in pods if pod.peers_min is not None}
+    return min(stated - {ALL_PEERS}, default=ALL_PEERS) if stated else None
+
+
+def pods_by(pods: Iterable[Pod], key: Callable[[Pod], str]) -> dict[str, list[Pod]]:
+    """Return the pods by their key, without those for which it is empty."""
+    groups = defaultdict(list)
+    for pod in pods:
+        if name := key(pod):
+            groups[name].append(pod)
+    return groups
+
+
+def owner_name(pod: Pod) -> str:
+    return pod.owner.name if pod.owner else ""
 
 
 def observed_generation(root: Field, default: int) -> int:

@@ -5,6 +5,10 @@ from collections.abc import Container, Iterator, Sequence
 from typing import ClassVar, Final
 
 from springtide.base.labels import NAME_BYTES_MAX
+from springtide.model.node_group import TPU, tpu_slice_hosts
+from springtide.model.node_labels import GKE_TPU_TOPOLOGY
+from springtide.model.pod import ALL_PEERS, Pod
+from springtide.model.resources import lookup
 from springtide.wire.k8s.controllers.desired import DesiredState, Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, When
 from springtide.wire.k8s.controllers.kind import (
@@ -14,11 +18,15 @@ from springtide.wire.k8s.controllers.kind import (
     ChildSpec,
     Count,
     GangRule,
+    PeerGroup,
     Precondition,
     RoleRule,
     Update,
     Words,
     WorkloadKind,
+    owner_name,
+    pods_by,
+    stated_minimum,
 )
 
 _JOB_KEYS: Final = (
@@ -48,6 +56,7 @@ ORDERED_JOBS: Final = (
 SEQUENTIAL_JOBS: Final = (When("spec.replicatedJobs.*.dependsOn.*.status", ("Complete",)),)
 _EVICTION_FAILURES: Final = ("PodFailurePolicy", "DeadlineExceeded")
 _UNCOUNTED_RESTARTS: Final = ("RestartJobSetAndIgnoreMaxRestarts", "RestartJobAndIgnoreMaxRestarts")
+_COORDINATOR: Final = "jobset.sigs.k8s.io/coordinator"
 _DROPS: Final = "kubectl would remove stored values, such as completionMode; add them"
 
 
@@ -97,7 +106,7 @@ class JobSet(ReplicatedJobs, frozen=True):
     snapshot_paths: ClassVar[Words] = (
         "volumeClaimPolicies.templates", "volumeMounts", "failurePolicy.maxRestarts",
         "restartsCountTowardsMax", "rules.onJobFailureReasons", "action", "FailJobSet",
-        *_UNCOUNTED_RESTARTS, *_EVICTION_FAILURES,
+        *_UNCOUNTED_RESTARTS, *_EVICTION_FAILURES, _COORDINATOR,
     )  # fmt: skip
     snapshot_names: ClassVar[Words] = ("jobset.sigs.k8s.io/jobset-controller",)
     runs_in_turns = True
@@ -110,6 +119,25 @@ class JobSet(ReplicatedJobs, frozen=True):
         "startupPolicy",
         "successPolicy",
     )
+
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        """Jobs also run sweeps, so their pods belong together only if they show it."""
+        for role in pods_by(pods, lambda pod: self.role_of(pod.labels) or "job").values():
+            # Pods that are still to be created do not show their Job.
+            jobs = pods_by(role, lambda pod: "" if _is_planned(pod) else owner_name(pod))
+            stated = stated_minimum(role)
+            largest = max(map(len, jobs.values()), default=0)
+            has_coordinator = any(_COORDINATOR in p.labels and not p.node_name for p in role)
+            if (stated or 0) > largest or (has_coordinator and not stated):
+                # The pods of several Jobs meet, such as a master's and its workers'.
+                peers = [pod for pod in pods if _devices(pod) == _devices(role[0])]
+                yield PeerGroup(peers, stated or ALL_PEERS)
+                return
+            for name, members in jobs.items():
+                if any(map(meets_peers, members)):
+                    minimum = stated or _slice_hosts(members[0]) or ALL_PEERS
+                    is_whole = len(members) == len(pods)
+                    yield PeerGroup(members, minimum, "" if is_whole else name)
 
     def restarts_failed_jobs(self, root: Field) -> bool:
         """As `executeFailurePolicy`, without regard to the Jobs that a rule targets."""
@@ -161,6 +189,32 @@ class JobSet(ReplicatedJobs, frozen=True):
         if update.drops("spec.replicatedJobs", mutable):
             return f"spec.replicatedJobs: {_DROPS}"
         return ""
+
+
+def meets_peers(pod: Pod) -> bool:
+    """Return whether a Job's pod that has no node shows that it works with others."""
+    return pod.peers_min is not None or _COORDINATOR in pod.labels or _slice_hosts(pod) > 0
+
+
+def _slice_hosts(pod: Pod) -> int:
+    """Return the number of hosts in the pod's TPU slice, or 0 unless it has several."""
+    topology = dict(pod.spec.node_selector).get(GKE_TPU_TOPOLOGY)
+    if not topology:
+        return 0
+    for container in pod.spec.containers:
+        if chips := lookup(container.limits, TPU):
+            hosts = tpu_slice_hosts(topology, chips.value())
+            return hosts if hosts > 1 else 0
+    return 0
+
+
+def _is_planned(pod: Pod) -> bool:
+    return pod.owner is not None and pod.owner.kind != "Job"
+
+
+def _devices(pod: Pod) -> set[str]:
+    """Return the names of a pod's extended resources, which tell it from a helper beside it."""
+    return {name for item in pod.spec.containers for name, _ in item.limits if "/" in name}
 
 
 JOB_SET: Final = JobSet(

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import ClassVar, Final
 
-from springtide.model.pod import Owner
+from springtide.model.pod import ALL_PEERS, Owner, Pod
 from springtide.wire.k8s.controllers.desired import Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, When
 from springtide.wire.k8s.controllers.kind import (
@@ -12,15 +12,19 @@ from springtide.wire.k8s.controllers.kind import (
     REPLICAS,
     Cleanup,
     GangRule,
+    PeerGroup,
     Precondition,
     RoleRule,
     Words,
     WorkloadKind,
+    stated_minimum,
 )
 
 _CLEAN_POLICIES: Final = ("All", "Running")
 _REPLICA_TYPES: Final = ("Master", "Worker", "Chief", "PS", "Evaluator", "Launcher", "Scheduler")
 _RESTARTED_BY_DEFAULT: Final = ("PyTorchJob", "PaddleJob")
+_DISCOVERY: Final = ("discover_hosts", "--host-discovery-script")
+"""An elastic launcher asks the operator's script, again and again, which workers run."""
 _UNDER_KUEUE: Final = "only Kueue may suspend it"
 
 
@@ -28,6 +32,9 @@ class CommonJob(WorkloadKind, frozen=True):
     snapshot_paths: ClassVar[Words] = (
         "ttlSecondsAfterFinished",
         "cleanPodPolicy",
+        "elasticPolicy.minReplicas",
+        "maxReplicas",
+        "enableDynamicWorker",
         *_CLEAN_POLICIES,
         *_REPLICA_TYPES,
     )
@@ -67,6 +74,10 @@ class KubeflowJob(CommonJob, frozen=True):
     is_saved_by_suspension = True
     deadline = "spec.runPolicy.activeDeadlineSeconds"
 
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        """The operator tells each pod how many there are, and the framework waits for all."""
+        yield PeerGroup(pods)
+
     def eviction_endings(self, root: Field) -> Mapping[str, str]:
         """As `ReconcileJobs` and `UpdateJobStatus`, which also see pods that are being deleted."""
         if root["spec.runPolicy.backoffLimit"].value == 0:
@@ -86,9 +97,61 @@ class KubeflowJob(CommonJob, frozen=True):
         return sorted(roles, key=lambda role: (role.startswith("eval"), role))
 
 
+class PyTorchJob(KubeflowJob, frozen=True):
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        policy, stated = root["spec.elasticPolicy"], stated_minimum(pods)
+        if policy.value is not None:
+            # As `setElasticPolicy`.
+            workers = root["spec.pytorchReplicaSpecs.Worker.replicas"].count(1)
+            minimum = policy["minReplicas"].count(policy["maxReplicas"].count(workers))
+            yield PeerGroup(pods, max(1, minimum))
+        elif stated is not None:
+            yield PeerGroup(pods, stated)
+        # The pods of an elastic job have a variable that says so.
+        elif root.value or any(self.role_of(pod.labels) == "master" for pod in pods):
+            yield PeerGroup(pods)
+
+
+class PaddleJob(KubeflowJob, frozen=True):
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        policy = root["spec.elasticPolicy"]
+        if policy.value is not None:
+            yield PeerGroup(pods, max(1, policy["minReplicas"].count(1)))
+        elif root.value:
+            yield PeerGroup(pods)
+
+
+class TfJob(KubeflowJob, frozen=True):
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        """With parameter servers, each worker needs only those. An evaluator is no part of either."""
+        training = [pod for pod in pods if self.role_of(pod.labels) != "evaluator"]
+        servers = [pod for pod in training if self.role_of(pod.labels) == "ps"]
+        if servers or root["spec.tfReplicaSpecs.PS.replicas"].value:
+            yield PeerGroup([pod for pod in training if pod.node_name or pod in servers])
+        elif root["spec.enableDynamicWorker"].value:
+            yield PeerGroup(training, 1)
+        elif root.value:
+            yield PeerGroup(training)
+
+
 class MpiJob(KubeflowJob, frozen=True):
     child_kind = "Job"
     named_children: ClassVar[Words] = ("Job",)
+
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        """mpirun needs every host. Only the launcher's command shows that a job is elastic."""
+        containers = root.select("spec.mpiReplicaSpecs.Launcher.template.spec.containers.*")
+        words = [
+            word.text()
+            for container in containers
+            for word in (*container.select("command.*"), *container.select("args.*"))
+        ]
+        if words:
+            may_work = any(mark in word for word in words for mark in _DISCOVERY)
+        else:
+            launchers = (pod for pod in pods if self.role_of(pod.labels) == "launcher")
+            may_work = any(pod.ready == "True" for pod in launchers)
+        yield PeerGroup(pods, 1 if may_work else ALL_PEERS)
 
     def eviction_endings(self, root: Field) -> Mapping[str, str]:
         remedy = "let Kueue admit the preemptor too"
@@ -137,10 +200,10 @@ KINDS: Final = (
         group="mindxdl.gitee.com",
         more_name_labels=("job-name",),
     ),
-    _training_job("PyTorchJob", "pytorchReplicaSpecs"),
-    _training_job("TFJob", "tfReplicaSpecs"),
+    _training_job("PyTorchJob", "pytorchReplicaSpecs", PyTorchJob),
+    _training_job("TFJob", "tfReplicaSpecs", TfJob),
     _training_job("MPIJob", "mpiReplicaSpecs", MpiJob, versions=("v2beta1", "v1")),
     _training_job("XGBoostJob", "xgbReplicaSpecs"),
-    _training_job("PaddleJob", "paddleReplicaSpecs"),
+    _training_job("PaddleJob", "paddleReplicaSpecs", PaddleJob),
     _training_job("JAXJob", "jaxReplicaSpecs"),
 )

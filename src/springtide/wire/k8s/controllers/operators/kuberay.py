@@ -6,7 +6,7 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from math import inf
 from typing import Any, ClassVar, Final
 
-from springtide.model.pod import Owner
+from springtide.model.pod import Owner, Pod
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers.desired import (
     NOT_PLANNED,
@@ -25,6 +25,7 @@ from springtide.wire.k8s.controllers.kind import (
     EndRule,
     GangRule,
     OperatorStatus,
+    PeerGroup,
     Phase,
     Precondition,
     RoleRule,
@@ -36,6 +37,8 @@ from springtide.wire.k8s.controllers.kind import (
     find_condition,
     observed_generation,
     own_words,
+    owner_name,
+    pods_by,
 )
 
 _WAITER_RESOURCES: Final = {"limits": {"cpu": "200m", "memory": "256Mi"}}
@@ -80,6 +83,7 @@ _APPLICATION_PHASES: Final = {
     "DEPLOYING": Phase.STARTING,
 }
 _HEAD_GROUP: Final = "headgroup"
+_REPLICA_NAME: Final = "ray.io/worker-group-replica-name"
 _CLUSTER: Final = "RayCluster"
 _CLUSTER_SUFFIX: Final = re.compile(r"(-raycluster)?-[a-z0-9]{5}$")
 _ELASTIC: Final = "kueue.x-k8s.io/elastic-job"
@@ -123,6 +127,29 @@ class RayKind(WorkloadKind, frozen=True):
         containers = [field.value for field in head.select("template.spec.containers.*")]
         patch |= nest("headGroupSpec.template.spec.containers", [*containers, *sidecars])
         return Field(merge(root.value, nest(cluster.path, patch)))
+
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        """Workers need their head, and the hosts of one replica need each other."""
+        hosts = {
+            group["groupName"].text().lower(): group["numOfHosts"].count(1)
+            for group in root.select(f"{self.cluster_path}.workerGroupSpecs.*")
+        }
+        # During an upgrade, a service has two clusters.
+        for cluster in pods_by(pods, owner_name).values():
+            roles = pods_by(cluster, lambda pod: self.role_of(pod.labels))
+            heads = roles.pop(_HEAD_GROUP, [])
+            if heads and not any(pod.node_name for pod in heads):
+                # With fault tolerance, the workers that are ready go on without it.
+                stalled = [pod for pod in cluster if pod.node_name and pod.ready != "True"]
+                yield PeerGroup([*heads, *stalled])
+                continue
+            for role, workers in roles.items():
+                replicas = pods_by(workers, lambda pod: pod.labels.get(_REPLICA_NAME, ""))
+                for name, members in replicas.items():
+                    yield PeerGroup(members, name=name)
+                # Without that label, it is known only when not even one replica is whole.
+                if not replicas and hosts.get(role, 1) > 1:
+                    yield PeerGroup(workers, hosts[role], role)
 
     def refusal(self, name: str, root: Field) -> str:
         """Of KubeRay's rules, only the common ones are checked."""
@@ -208,6 +235,13 @@ class RayJob(ClusterOwner, frozen=True):
         for role in roles:
             if role.name != "submitter":
                 yield "submitter", role.name, Milestone.READY
+
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        """KubeRay submits the job only once every pod of its cluster is ready."""
+        if any(map(root.passes, self.starting)):
+            yield PeerGroup([pod for pod in pods if self.role_of(pod.labels)])
+        else:
+            yield from super().peer_groups(root, pods)
 
     def unstarted_part(self, root: Field, unstaffed: Container[str], jobs: Counter[str]) -> str:
         return "submitter" if "submitter" in unstaffed else ""
@@ -468,7 +502,7 @@ def _row(
         added_labels=(("ray.io/node-type", "worker"), *shared),
         own_labels=(
             ("ray.io/worker-group-replica-index", "{child}"),
-            ("ray.io/worker-group-replica-name", "{name}-{role}-{child}"),
+            (_REPLICA_NAME, "{name}-{role}-{child}"),
             ("ray.io/replica-host-index", "{pod}"),
         ),
     )

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import ClassVar, Final
 
+from springtide.model.pod import Pod
 from springtide.wire.k8s.controllers.desired import Caveat, Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, When
 from springtide.wire.k8s.controllers.kind import (
@@ -10,14 +11,17 @@ from springtide.wire.k8s.controllers.kind import (
     ChildSpec,
     Count,
     GangRule,
+    PeerGroup,
     Precondition,
     RoleRule,
     Words,
     WorkloadKind,
+    pods_by,
 )
 
 _LWS: Final = "leaderworkerset.sigs.k8s.io"
-_GROUP_LABELS: Final = ((f"{_LWS}/group-index", "{child}"), (f"{_LWS}/group-key", "{name}-{child}"))
+_GROUP_INDEX: Final = f"{_LWS}/group-index"
+_GROUP_LABELS: Final = ((_GROUP_INDEX, "{child}"), (f"{_LWS}/group-key", "{name}-{child}"))
 # A StatefulSet labels its pods with its name and a hash, which mostly has 10 characters.
 _STATEFUL_SET_NAME_MAX: Final = 52
 _HASH_SHORTFALL_MAX: Final = 2
@@ -56,6 +60,10 @@ class LeaderWorkerSet(WorkloadKind, frozen=True):
             yield "worker", "leader", Milestone.READY
         elif any(map(root.passes, self.unsupported)):
             yield "worker", "leader", Milestone.SCHEDULED
+
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        for index, members in pods_by(pods, lambda pod: pod.labels.get(_GROUP_INDEX, "")).items():
+            yield PeerGroup(members, name=index)
 
     def refusal(self, name: str, root: Field) -> str:
         excess = _name_excess(name, root)
@@ -114,7 +122,7 @@ LEADER_WORKER_SET: Final = LeaderWorkerSet(
     ),
     gang=GangRule(
         replicas="spec.replicas",
-        replica_label=f"{_LWS}/group-index",
+        replica_label=_GROUP_INDEX,
         staged=(
             When("spec.startupPolicy", ("LeaderReady",)),
             When(f'metadata.annotations["{_LWS}/exclusive-topology"]'),

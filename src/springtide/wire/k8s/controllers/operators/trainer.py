@@ -1,10 +1,18 @@
 """Kubeflow's TrainJob, which its controller merges with a runtime into a JobSet."""
 
+from collections.abc import Iterator, Sequence
 from typing import Any, ClassVar, Final
 
+from springtide.model.pod import ALL_PEERS, Pod
 from springtide.wire.k8s.controllers.desired import Caveat, missing_runtime
 from springtide.wire.k8s.controllers.fields import Field, When, merge, nest
-from springtide.wire.k8s.controllers.kind import GangRule, Runtimes, Words
+from springtide.wire.k8s.controllers.kind import (
+    GangRule,
+    PeerGroup,
+    Runtimes,
+    Words,
+    stated_minimum,
+)
 from springtide.wire.k8s.controllers.operators.jobset import (
     ORDERED_JOBS,
     REPLICATED_JOBS,
@@ -34,6 +42,11 @@ class TrainJob(ReplicatedJobs, frozen=True):
     @property
     def can_end(self) -> bool:
         return True
+
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        """Its nodes train together. The initializers have ended before."""
+        nodes = [pod for pod in pods if self.role_of(pod.labels) in {_NODE, "launcher"}]
+        yield PeerGroup(nodes, stated_minimum(nodes) or ALL_PEERS)
 
     def resolve(self, root: Field, runtimes: Runtimes, caveats: list[Caveat]) -> Field:
         """Return the TrainJob with its `replicatedJobs` and the settings of its PodGroup filled in."""

@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Mapping, Sequence
 from typing import ClassVar, Final
 
+from springtide.model.pod import Pod
 from springtide.wire.k8s.controllers.desired import Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, When
 from springtide.wire.k8s.controllers.kind import (
@@ -10,6 +11,7 @@ from springtide.wire.k8s.controllers.kind import (
     Count,
     EndRule,
     GangRule,
+    PeerGroup,
     Precondition,
     RoleRule,
     Words,
@@ -47,6 +49,13 @@ class VolcanoJob(WorkloadKind, frozen=True):
         for task in root.select("spec.tasks.*"):
             for earlier in task.select("dependsOn.name.*"):
                 yield task["name"].text(), earlier.text(), Milestone.READY
+
+    def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
+        """The default is that of its webhook. Without the Job, its PodGroup tells."""
+        tasks = root.select("spec.tasks.*")
+        default = sum(task["minAvailable"].count(task["replicas"].count(0)) for task in tasks)
+        if minimum := root["spec.minAvailable"].count(0) or default:
+            yield PeerGroup(pods, minimum)
 
     def eviction_endings(self, root: Field) -> Mapping[str, str]:
         shared = root.select("spec.policies.*")
