@@ -5,7 +5,8 @@ from io import BytesIO
 import click
 import pytest
 
-from springtide.apps.why.run import WhyRequest, run
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import run
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.cli import main
 from springtide.cli.output.layout import ROWS_MAX, TableStyle

@@ -5,7 +5,8 @@ import random
 import pytest
 from msgspec.structs import replace
 
-from springtide.apps.why.run import WhyRequest, run
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import run
 from springtide.engine.explain.moves import MOVES_MAX
 from springtide.model.pod import Owner
 from springtide.wire.documents import DecodedInput

@@ -11,7 +11,7 @@ from collections import Counter
 import pytest
 
 from springtide.apps.why.report import Verdict
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.run import run as run_why
 from springtide.apps.why.selection.pod_names import PodSelection
 from tests.support.builders import gang_objects as objects

@@ -5,7 +5,7 @@ from math import inf
 
 import pytest
 
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.run import run as why
 from springtide.edge.providers.port import ProviderError
 from springtide.engine.autoscaler.registry import RegistryOptions

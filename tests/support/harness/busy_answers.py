@@ -17,7 +17,8 @@ from pathlib import Path
 import msgspec
 
 from springtide.apps.groups import resolve_groups
-from springtide.apps.why.run import WhyRequest, run
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import run
 from springtide.edge.machine import MachineClock
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource

@@ -11,7 +11,7 @@ from springtide.apps.autoscaler.simulation_types import SimulationInput
 from springtide.apps.gang.plan import plan_gangs
 from springtide.apps.plan.run import PlanRequest
 from springtide.apps.plan.run import run as run_plan
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.run import run as run_why
 from springtide.engine.templates.builder import group_nodes
 from springtide.model.provider import ProviderGroup

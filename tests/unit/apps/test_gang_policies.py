@@ -8,7 +8,7 @@ from springtide.apps.headroom.query_selection import HeadroomRequest
 from springtide.apps.headroom.run import run as run_headroom
 from springtide.apps.plan.run import PlanRequest
 from springtide.apps.plan.run import run as run_plan
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.run import run as run_why
 from springtide.state.informers import watched_resources
 from springtide.wire.documents import decode

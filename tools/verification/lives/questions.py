@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.wait.job import FollowedJob
 from springtide.apps.why.wait.look import Standing, look_at_cluster, look_at_own
 from springtide.apps.why.wait.targets import Target

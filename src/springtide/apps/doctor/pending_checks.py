@@ -8,7 +8,8 @@ from msgspec.structs import replace
 from springtide.apps.doctor.report import Finding
 from springtide.apps.groups import resolve_groups
 from springtide.apps.why.report import PodWhy, State
-from springtide.apps.why.run import WhyRequest, evaluate_input, explain
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import evaluate_input, explain
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.wording.advice import pod_advice
 from springtide.apps.why.wording.pod_status import karpenter_refusal

@@ -40,7 +40,8 @@ from springtide.apps.usage.run import UsageCounter
 from springtide.apps.usage.samples.history import Measurement
 from springtide.apps.usage.savings import working_nodes
 from springtide.apps.why.report import JobWhy, WhyReport
-from springtide.apps.why.run import WhyRequest, evaluate_stages, explain_stages
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import evaluate_stages, explain_stages
 from springtide.apps.why.selection.job_selection import SelectedJob, new_jobs
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.selection.pod_selection import runs_well

@@ -25,7 +25,7 @@ from springtide.apps.why.report import (
     Verdict,
     WhyReport,
 )
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.selection.job_selection import SelectedJob, applied_manifests, new_pods
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.selection.waiting import created, unscheduled_jobs

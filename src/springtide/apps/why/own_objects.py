@@ -22,7 +22,7 @@ from springtide.apps.why.report import (
     WaitingJobs,
     WhyReport,
 )
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.selection.job_selection import SelectedJob, new_pods
 from springtide.apps.why.selection.pod_selection import SelectedPod, select_jobs, select_pods
 from springtide.apps.why.selection.typed_names import resolve_names

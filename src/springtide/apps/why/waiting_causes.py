@@ -1,14 +1,16 @@
-"""Sums up the waiting jobs of a busy cluster, with one row for each cause."""
+"""Lists the waiting jobs. Those of a busy cluster are summed up, with one row for each cause."""
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Mapping, Sequence
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from springtide.apps.why.causes.explainer import PodExplainer
 from springtide.apps.why.causes.holders import Holders
-from springtide.apps.why.causes.job_plan import JobPlanner
+from springtide.apps.why.job_verdicts import judge_jobs
+from springtide.apps.why.pod_predictions import PodPredictions
+from springtide.apps.why.question import Question
 from springtide.apps.why.report import (
     VERDICT_TITLES,
     JobWhy,
@@ -79,11 +81,23 @@ class _Facts(NamedTuple):
     selector: Hashable = None
 
 
-class _Judge(Protocol):
-    def __call__(
-        self, jobs: Sequence[SelectedJob], /, *, budget_s: float
-    ) -> tuple[list[JobWhy], object]:
-        """Return the verdicts for which there was time, and their problems."""
+def list_waiting_jobs(
+    question: Question,
+    predictions: PodPredictions,
+    entries: Mapping[str, PodWhy],
+    oldest: Sequence[JobWhy],
+) -> WaitingJobs:
+    """Return the verdicts on the `oldest` jobs that wait, and the causes of all if there are more."""
+    evaluation, jobs = question.evaluation, question.waiting
+    grouper = CauseGrouper(evaluation, question.explainer, entries)
+    waiting = WaitingJobs(total=len(jobs), devices=grouper.devices(jobs), jobs=tuple(oldest))
+    newer = jobs[len(oldest) :]
+    if not newer:
+        return waiting
+    quick = [job for job in newer if question.planner.pods_to_plan(job.pods) <= PLANNED_PODS_MAX]
+    whole = with_scheduled(quick, evaluation.decoded.pods)
+    more, _ = judge_jobs(question, predictions, whole, only_causes=True, budget_s=JUDGING_S_MAX)
+    return replace(waiting, causes=grouper.rows(jobs, (*oldest, *more)))
 
 
 class CauseGrouper:
@@ -97,26 +111,7 @@ class CauseGrouper:
         self._demands = explainer.demands
         self._holders = Holders(evaluation, explainer)
 
-    def summary(
-        self,
-        jobs: Sequence[SelectedJob],
-        oldest: Sequence[JobWhy],
-        planner: JobPlanner | None,
-        judge: _Judge,
-    ) -> WaitingJobs:
-        """Return the verdicts on the `oldest` jobs, and the causes of all if there are more."""
-        devices = self._devices(jobs)
-        waiting = WaitingJobs(total=len(jobs), devices=devices, jobs=tuple(oldest))
-        newer = jobs[len(oldest) :]
-        if not (newer and planner):
-            return waiting
-        quick = [job for job in newer if planner.pods_to_plan(job.pods) <= PLANNED_PODS_MAX]
-        more, _ = judge(
-            with_scheduled(quick, self._evaluation.decoded.pods), budget_s=JUDGING_S_MAX
-        )
-        return replace(waiting, causes=self._rows(jobs, (*waiting.jobs, *more)))
-
-    def _rows(
+    def rows(
         self, jobs: Sequence[SelectedJob], verdicts: Sequence[JobWhy]
     ) -> tuple[WaitingCause, ...]:
         """Return the rows in which each of the `jobs`, the oldest first, counts once."""
@@ -129,7 +124,7 @@ class CauseGrouper:
             sentences[facts].append(text)
         rows = []
         for facts, own in members.items():
-            rows.append(_row(facts, own, sentences[facts], self._queues(own), self._devices(own)))
+            rows.append(_row(facts, own, sentences[facts], self._queues(own), self.devices(own)))
         return tuple(sorted(rows, key=_urgency))
 
     def _judged(self, job: SelectedJob, verdict: JobWhy) -> tuple[_Facts, str]:
@@ -213,7 +208,7 @@ class CauseGrouper:
         resource = self._resource_name(obstacle.resource, pod)
         return facts._replace(obstacle=obstacle.kind, resource=resource, subject=obstacle.group)
 
-    def _devices(self, jobs: Sequence[SelectedJob]) -> str:
+    def devices(self, jobs: Sequence[SelectedJob]) -> str:
         pods = (pod for job in jobs for pod in job.pods)
         return format_devices(pods, self._evaluation.decoded.device_objects)
 

@@ -12,7 +12,8 @@ from typing import BinaryIO, Final
 import msgspec
 
 from springtide.apps.groups import resolve_groups
-from springtide.apps.why.run import WhyRequest, run
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import run
 from springtide.apps.why.selection.pod_selection import UnknownPodError
 from springtide.apps.why.worker_protocol import ChunkReader, WhyWorkerRequest, WhyWorkerResult
 from springtide.edge.machine import MachineClock

@@ -4,7 +4,8 @@ from collections.abc import Iterator
 from typing import Final
 
 from springtide.apps.groups import resolve_groups
-from springtide.apps.why.run import WhyRequest, run
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import run
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.cli.input import current_time_s, read_input
 from springtide.cli.output.layout import INDENT, TableStyle, headline, paragraph

@@ -28,7 +28,7 @@ from springtide.state.reporting.reporter import Reporter
 from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:
-    from springtide.apps.why.run import WhyRequest
+    from springtide.apps.why.request import WhyRequest
     from springtide.edge.kube import ClusterSession
 
 _ENGINE: Final = "springtide.apps.why.run"
@@ -172,7 +172,7 @@ def _check_namespace(decoded: DecodedInput, namespace: str, names: tuple[str, ..
 
 
 def _request(flags: WhyFlags, decoded: DecodedInput) -> "WhyRequest":
-    from springtide.apps.why.run import WhyRequest  # noqa: PLC0415 - see _ENGINE
+    from springtide.apps.why.request import WhyRequest  # noqa: PLC0415 - see _ENGINE
 
     return WhyRequest(
         names=flags.selection,

@@ -9,7 +9,7 @@ from typing import Final
 import click
 from msgspec.structs import replace
 
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.wait.follower import Follower
 from springtide.apps.why.wait.job import CONFIRM_S

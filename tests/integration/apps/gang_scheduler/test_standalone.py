@@ -5,7 +5,7 @@ from asyncio import sleep
 
 import pytest
 
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.run import run as why
 from springtide.edge.cluster import ClusterTimeoutError
 from springtide.model.gang_job import GangConfig

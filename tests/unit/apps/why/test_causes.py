@@ -4,7 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.apps.why.report import PodWhy
-from springtide.apps.why.run import WhyRequest, run
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import run
 from springtide.base.taints import Taint
 from springtide.engine.explain.changes import ChangeKind
 from springtide.model.node import Node

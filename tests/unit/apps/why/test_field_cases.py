@@ -5,7 +5,8 @@ import json
 from msgspec.structs import replace
 
 from springtide.apps.why.report import NodesVerdict, PodWhy
-from springtide.apps.why.run import WhyRequest, run
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import run
 from springtide.model.device import Device
 from springtide.model.node import Node
 from springtide.model.pod import Pod

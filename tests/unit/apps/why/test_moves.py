@@ -5,7 +5,8 @@ import json
 import pytest
 from click.testing import CliRunner
 
-from springtide.apps.why.run import WhyRequest, run
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import run
 from springtide.cli.main import springtide
 from springtide.engine.explain import moves as search
 from tests.support.builders.gpu_clusters import GPU, GPU_MEMORY, hami_node, plain_node, stored

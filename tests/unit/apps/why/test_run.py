@@ -4,7 +4,8 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.apps.why.report import PodWhy, State, WhyReport
-from springtide.apps.why.run import WhyRequest, run
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import run
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.selection.pod_selection import UnknownPodError
 from springtide.base.taints import Taint

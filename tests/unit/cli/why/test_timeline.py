@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.apps.why.own_objects import explain_own_objects
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.base.timestamps import parse_timestamp
 from springtide.cli.main import run

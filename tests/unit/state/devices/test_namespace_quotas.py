@@ -9,7 +9,7 @@ from springtide.apps.headroom import HeadroomRequest
 from springtide.apps.headroom import run as run_headroom
 from springtide.apps.plan.report import PlanReport, QuotaReport
 from springtide.apps.plan.run import PlanRequest, run
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.run import run as why
 from springtide.engine.explain.changes import ChangeKind
 from springtide.wire.documents import DecodedInput, decode

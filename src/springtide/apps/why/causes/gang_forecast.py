@@ -1,6 +1,6 @@
 """Words what the gang scheduler does next with a pod, and what it has done to the pod's job."""
 
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Sequence
 
 from msgspec.structs import replace
 
@@ -60,22 +60,28 @@ def describe_eviction(pods: Sequence[Pod], forecast: GangForecast) -> str:
     return name and f"It was evicted for {name.replace('/', ' ', 1) if has_kind else name}."
 
 
-def with_forecast(
-    pods: Iterable[Pod], entries: Mapping[str, PodWhy], forecast: GangForecast, dra: DraObjects
-) -> Iterator[tuple[str, PodWhy]]:
-    """Yield the key and entry of each pod, which the filters alone have explained so far."""
-    victims: dict[tuple[int, float], Victims | None] = {}
-    for pod in pods:
-        entry = entries[pod.key]
-        if own := forecast.pods.get(pod.uid):
-            if (key := (id(own.victims), own.delay_s)) not in victims:
-                victims[key] = gang_victims([own], dra)
-            if text := _answer(entry, own, victims[key]):
-                entry = replace(entry, answer=text, chain=text, changes=(), groups=(), remedy="")
-                entry = replace(entry, fits=bool(own.node), obstacle=None, message="")
-        if text := describe_eviction([pod], forecast):
+class ForecastAnswers:
+    """Lets the gang scheduler's cycle overrule what the filters alone have said of a pod."""
+
+    def __init__(self, forecast: GangForecast, dra: DraObjects) -> None:
+        self._forecast = forecast
+        self._dra = dra
+        self._victims: dict[tuple[int, float], Victims | None] = {}
+
+    def entry_of(self, pod: Pod, entry: PodWhy) -> PodWhy:
+        own = self._forecast.pods.get(pod.uid)
+        if own and (text := _answer(entry, own, self._victims_of(own))):
+            entry = replace(entry, answer=text, chain=text, changes=(), groups=(), remedy="")
+            entry = replace(entry, fits=bool(own.node), obstacle=None, message="")
+        if text := describe_eviction([pod], self._forecast):
             entry = replace(entry, answer=f"{entry.answer} {text}", chain=f"{entry.chain} {text}")
-        yield pod.key, entry
+        return entry
+
+    def _victims_of(self, own: PodForecast) -> Victims | None:
+        key = id(own.victims), own.delay_s
+        if key not in self._victims:
+            self._victims[key] = gang_victims([own], self._dra)
+        return self._victims[key]
 
 
 def _answer(entry: PodWhy, forecast: PodForecast, victims: Victims | None) -> str:

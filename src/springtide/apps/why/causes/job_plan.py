@@ -1,7 +1,7 @@
 """The plan on which verdicts rest."""
 
 from collections import Counter
-from collections.abc import Container, Iterable, Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence
 from functools import cached_property
 
 from msgspec.structs import replace
@@ -85,27 +85,6 @@ class JobPlanner:
             p for p in self._plans.values() if any(key in pods for key in (*p.now, *p.new_nodes))
         )
         return {plan.solved.solver.few_orders for plan in plans} - {""}
-
-    def corrected(
-        self, entries: Mapping[str, PodWhy], jobs: Iterable[Sequence[Pod]]
-    ) -> dict[str, PodWhy]:
-        """Return the entries of the jobs' pods beside the others, given each one's own by its key."""
-        pending = {pod.key for pod in self._evaluation.plannable.snapshot.pending}
-        corrected = {}
-        for job in jobs:
-            pods = [pod for pod in job if pod.key in pending]
-            if not pods:
-                continue
-            plan = self.plan_for(pods)
-            for pod, entry in ((pod, entries[pod.key]) for pod in pods if pod.key in entries):
-                if pod.key not in plan.now:
-                    corrected[pod.key] = beside_others(entry, plan.obstacle(pod))
-                elif (
-                    not (entry.fits or self._evaluation.blocker(pod))
-                    and pod.spec.neighbours.affinity
-                ):
-                    corrected[pod.key] = near_others(entry)
-        return corrected
 
     @cached_property
     def _component_of(self) -> dict[str, PlanInput]:
@@ -209,6 +188,14 @@ class JobPlan:
             return problems
         # A check that other jobs' pods have cut off says nothing about a job with ample room.
         return [] if self._evaluation.relevance.is_sure_to_fit(pods) else problems
+
+    def beside_others(self, pod: Pod, alone: PodWhy) -> PodWhy:
+        """Return the entry of a pending pod beside the others, given that of the pod `alone`."""
+        if pod.key not in self.now:
+            return beside_others(alone, self.obstacle(pod))
+        if pod.spec.neighbours.affinity and not (alone.fits or self._evaluation.blocker(pod)):
+            return near_others(alone)
+        return alone
 
     def unplaced(self, pods: Sequence[Pod]) -> list[Pod]:
         return [pod for pod in pods if pod.key not in self.now and pod.key not in self.new_nodes]

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.apps.why.report import WhyReport
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.wait.deployed import Object, pod_difference, stored_difference
 from springtide.apps.why.wait.job import UP_S, FollowedJob
 from springtide.apps.why.wait.look import (

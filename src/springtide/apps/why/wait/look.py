@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from springtide.apps.why.causes.job_status import outlook_after
 from springtide.apps.why.own_objects import evaluate_own, explain_own, explain_own_objects
 from springtide.apps.why.report import JobWhy, WhyReport
-from springtide.apps.why.run import WhyRequest, evaluate_stages, explain_stages, run
+from springtide.apps.why.request import WhyRequest
+from springtide.apps.why.run import evaluate_stages, explain_stages, run
 from springtide.apps.why.selection.job_selection import SelectedJob, UnknownJobError, find_job
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.wait.targets import POD, Target

@@ -7,7 +7,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.why.own_objects import evaluate_own
-from springtide.apps.why.run import WhyRequest
+from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.selection.capacity import capacity_objects
 from springtide.apps.why.selection.job_names import POD_GROUP, parse_kind
 from springtide.apps.why.selection.job_selection import UnknownJobError, find_job, typed_name

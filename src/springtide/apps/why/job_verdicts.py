@@ -1,0 +1,95 @@
+"""Gives jobs their verdicts, beside all other pending pods."""
+
+from collections.abc import Container, Sequence
+from math import inf
+
+from msgspec.structs import replace
+
+from springtide.apps.why.answer import job_report
+from springtide.apps.why.causes.base import Cause
+from springtide.apps.why.causes.cluster import JobCluster
+from springtide.apps.why.causes.job_plan import JobPlanner
+from springtide.apps.why.causes.precedence import JobCauses
+from springtide.apps.why.causes.reused_nodes import ReusedNodes
+from springtide.apps.why.causes.verdict import JobEvaluator
+from springtide.apps.why.pod_predictions import PodPredictions
+from springtide.apps.why.question import Question
+from springtide.apps.why.report import JobWhy
+from springtide.apps.why.selection.job_selection import SelectedJob
+from springtide.apps.why.selection.waiting import unscheduled_jobs, with_scheduled
+from springtide.apps.why.timeline import job_timeline
+from springtide.model.problem import InputProblem
+from springtide.state.checks.completeness import is_complete
+from springtide.state.relevance import Subject
+
+
+def judge_jobs(
+    question: Question,
+    predictions: PodPredictions,
+    jobs: Sequence[SelectedJob],
+    *,
+    only_causes: bool,
+    budget_s: float = inf,
+) -> tuple[list[JobWhy], list[InputProblem]]:
+    """Return the verdicts, and the problems that count for them.
+
+    One job's problem, or that of its pods, does not leave another job's verdict open.
+    The jobs that are left after `budget_s` get none. The row of a table needs `only_causes`.
+    """
+    if not jobs:
+        return [], []
+    evaluation, request, clock = question.evaluation, question.request, question.clock
+    advises = request.advises and not only_causes
+    cluster = JobCluster(
+        evaluation,
+        jobs,
+        clock,
+        question.planner,
+        question.explainer,
+        advises=advises,
+        shows_only_causes=only_causes,
+    )
+    reused = ReusedNodes(evaluation, jobs, clock, request.now_s, request.reused)
+    evaluator = JobEvaluator(cluster, reused if advises else None)
+    blocking = [p for p in (*evaluation.problems, *question.policy_problems) if p.is_blocking]
+    verdicts = []
+    added: list[InputProblem] = []
+    deadline_s = clock.monotonic_s() + budget_s
+    for job, whole in zip(jobs, cluster.jobs, strict=True):
+        if clock.monotonic_s() >= deadline_s:
+            break
+        unbound = [pod for pod in whole.pods if not pod.node_name]
+        subject = Subject(pods=unbound, jobs=frozenset({job.label}))
+        known = [item for item in blocking if evaluation.relevance.counts(item, subject)]
+        # The job's own problem is the one to name in its answer.
+        own = [item for item in known if item.object == job.label]
+        of_pods = _pod_problems(question, predictions, job)
+        diagnosis, problems = evaluator.diagnose(job, (*own, *of_pods, *known))
+        verdict = job_report(diagnosis)
+        if not (request.is_brief or only_causes):
+            timeline = job_timeline(evaluation, cluster.owners, job, verdict)
+            verdict = replace(verdict, timeline=timeline)
+        verdicts.append(verdict)
+        # The report checks all pods together, which says each thing once.
+        added += (item for item in problems if item not in of_pods)
+    return verdicts, added
+
+
+def _pod_problems(
+    question: Question, predictions: PodPredictions, job: SelectedJob
+) -> list[InputProblem]:
+    if is_complete(predictions.problems):
+        return []
+    keys = {pod.key for pod in job.pods}
+    return list(predictions.check([pod for pod in question.unscheduled if pod.key in keys], keys))
+
+
+def causes_of(question: Question, labels: Container[str]) -> dict[str, Cause]:
+    """Return the causes of these waiting jobs, of which the question has only some pods."""
+    evaluation, clock = question.evaluation, question.clock
+    decoded = evaluation.decoded
+    unscheduled = unscheduled_jobs((*decoded.pods, *decoded.manifests))
+    jobs = with_scheduled([job for job in unscheduled if job.label in labels], decoded.pods)
+    planner = JobPlanner(evaluation, clock, question.request.plan)
+    cluster = JobCluster(evaluation, jobs, clock, planner, question.explainer, advises=False)
+    return {job.label: JobCauses(cluster, job).first().cause for job in jobs}
