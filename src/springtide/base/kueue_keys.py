@@ -1,5 +1,6 @@
 """The API groups, labels, annotations and gates that Kueue uses."""
 
+from collections.abc import Iterable
 from typing import Final
 
 GROUP: Final = "kueue.x-k8s.io"
@@ -44,3 +45,8 @@ WORKLOAD_ANNOTATION: Final = f"{GROUP}/workload"
 """Kueue sets it on the pods of a Workload to which it has assigned domains."""
 POD_SET_LABEL: Final = f"{GROUP}/podset"
 TOPOLOGY_GATE: Final = f"{GROUP}/topology"
+
+
+def has_gate(gates: Iterable[str]) -> bool:
+    """Return whether one of a pod's scheduling gates is Kueue's."""
+    return any(gate.startswith(f"{GROUP}/") for gate in gates)

@@ -24,6 +24,7 @@ class Step(Enum):
     JOIN = Stage.NODE, "Provisioner", "deliver a usable node", "delivered a usable node", 15
     LABEL = Stage.NODE, "Provisioner", "label a node for it", "labelled a node for it", 2
     CREATE_VOLUME = Stage.VOLUME, "Provisioner", "create its volume", "created its volume", 5
+    UNGATE = Stage.SCHEDULE, "Operator", "release it", "released it", 15
     SCHEDULE = Stage.SCHEDULE, "Scheduler", "schedule it", "scheduled it", 2
     # kube-scheduler tries a rejected pod again after five minutes at the latest.
     RETRY = Stage.SCHEDULE, "Scheduler", "schedule it", "scheduled it", 6
@@ -43,6 +44,8 @@ class DelayKind(Enum):
     """The job waits for one of its pods. The text follows "It"."""
     LATER_PHASE = auto()
     """The job works, but not yet on its last phase. The text follows "It"."""
+    GATE = auto()
+    """A scheduling gate holds a pod, perhaps for a good reason. The text follows the pod's name."""
     UNDATED = auto()
     """A step may be overdue, but the input does not show since when. The text is a clause."""
 

@@ -61,6 +61,8 @@ _SHARING: Final = {
     "gpu-memory": "KAI Scheduler or Run:ai",
     "tensor-fusion.ai/vram-request": "TensorFusion",
 }
+# Well-known schedulers with queues of their own, which no profile of kube-scheduler describes.
+_OWN_RULES: Final = frozenset({"kai-scheduler", "runai-scheduler", "yunikorn", "koord-scheduler"})
 # Extended resources that stand for a part of a card, so that a node's total says too little.
 _PART_OF_CARD: Final = re.compile(r"/.*(gpu|cuda).*(mem|core|ratio|percent)|^gpu\..*/m(emory|illi)")
 # Node labels of the sharing modes in which a container gets at most one replica of a GPU.
@@ -284,8 +286,7 @@ class PodChecks:
         if not schedulers.is_modelled(name):
             yield Gap(
                 f'the rules of its scheduler "{name}" are not known, so kube-scheduler\'s defaults '
-                "were applied. Check the name. For a profile of kube-scheduler, add its "
-                "KubeSchedulerConfiguration to the input."
+                f"were applied. {self._unknown_scheduler_advice(name)}"
             )
         elif self._owners.is_manifest(pod) and schedulers.is_absent(name):
             yield Gap(
@@ -299,6 +300,14 @@ class PodChecks:
                         f"the scheduler extender {extender.url_prefix} may reject nodes, but was "
                         "not called. `springtide plan --call-extenders` calls it."
                     )
+
+    def _unknown_scheduler_advice(self, name: str) -> str:
+        if name in _OWN_RULES:
+            return "Its queues may hold the pod back; see the pod's events."
+        profile = (
+            "For a profile of kube-scheduler, add its KubeSchedulerConfiguration to the input."
+        )
+        return profile if self._schedulers.has_trace(name) else f"Check the name. {profile}"
 
     def _admission_gaps(self, pod: Pod) -> Iterator[Gap]:
         admission = self._state.admissions.get(pod.uid)

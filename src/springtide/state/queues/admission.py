@@ -34,7 +34,7 @@ HOLDERS_MAX: Final = 3
 _WORDED_FIELDS: Final = attrgetter(
     "state", "system", "queue", "reason", "remedy", "behind", "quote", "cause", "limit"
 )
-_VOLCANO_GATE: Final = "scheduling.volcano.sh/queue-allocation-gate"
+VOLCANO_GATE: Final = "scheduling.volcano.sh/queue-allocation-gate"
 
 
 class Queues(Flag):
@@ -144,13 +144,13 @@ def _without_volcano_gates(decoded: DecodedInput, state: AdmittedState) -> Admit
     uids = tuple(
         pod.uid
         for pod, _ in blocked
-        if pod.spec.scheduling_gates == (_VOLCANO_GATE,)
-        and pod.annotations.get(_VOLCANO_GATE) == "true"
+        if pod.spec.scheduling_gates == (VOLCANO_GATE,)
+        and pod.annotations.get(VOLCANO_GATE) == "true"
         and pod.spec.scheduler_name == "volcano"
     )
     if not uids:
         return state
-    updates = dict.fromkeys(uids, PodSetUpdate(pods=uids, removed_gates=(_VOLCANO_GATE,)))
+    updates = dict.fromkeys(uids, PodSetUpdate(pods=uids, removed_gates=(VOLCANO_GATE,)))
     return replace(state, snapshot=_apply_updates(decoded, state.snapshot, updates))
 
 

@@ -115,6 +115,10 @@ class Timelines:
             return self.pods(entry)
         return self._by_owner(namespace).get((kind, name), ())
 
+    def in_namespace(self, namespace: str) -> Sequence[Pod]:
+        """Return the stored pods of a namespace."""
+        return self._by_namespace.get(namespace, ())
+
     def has_failed_pods(self, namespace: str) -> bool:
         """Return whether it is worth looking for the earlier attempts of a job."""
         return namespace in self._with_failed_pods

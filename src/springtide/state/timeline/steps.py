@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
+from springtide.base import kueue_keys
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.model.capacity_request import virtual_owner
@@ -29,6 +30,7 @@ from springtide.state.timeline.scheduler import SchedulerSteps
 from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:
+    from springtide.state.timeline.gates import GateSteps
     from springtide.state.timeline.running import RunSteps
     from springtide.state.timeline.workloads import WorkloadSteps
 
@@ -88,6 +90,12 @@ class Steps:
             workloads=self.workloads,
         )
 
+    @cached_property
+    def _gates(self) -> "GateSteps":
+        from springtide.state.timeline.gates import GateSteps  # noqa: PLC0415 - rarely needed
+
+        return GateSteps(self._state, self.timelines, self.actors, self.scheduler.room)
+
     def news(self, pod: Pod) -> list[tuple[str, InputEvent]]:
         """Return a pod's events without the refusals that our companion makes up for."""
         events, stock = self.events.of(pod), self.autoscalers.stock
@@ -123,15 +131,21 @@ class Steps:
         admission, is_new = self._state.admissions.get(pod.uid), self._owners.is_manifest(pod)
         entry = self._owners.workload(pod) if is_new else None
         is_stored = not is_new or (entry is not None and not entry.is_manifest)
-        is_withheld = pod.key in self._decoded.suspended_pods or pod.key in self._gated
+        gated = self._gated.get(pod.key)
+        gates = gated.spec.scheduling_gates if gated else ()
+        is_suspended = pod.key in self._decoded.suspended_pods
         # 1. The queue. Nothing else is due for a pod that it holds, or that admission denies.
         step = self._queues.holder(admission) if admission and admission.holds_pods else None
+        is_withheld = is_suspended or kueue_keys.has_gate(gates)
         if admission and admission.system == KUEUE and is_stored and is_withheld:
             step = step or self._queues.kueue(pod, admission)
         if step or self._state.holds(pod) or pod.key in self._denied:
             return step
-        # 2. The controller creates the pod, and the scheduler binds it once it has its volumes.
-        if is_stored and not is_withheld:
+        # 2. The controller creates the pod, and the scheduler binds it once it has its volumes
+        # and no gate.
+        if gated and not is_withheld:
+            step = self._gates.release(gated)
+        elif is_stored and not is_withheld:
             step = self._released(pod, prediction)
         volume = self.scheduler.volume(pod, is_stored=not is_new)
         # 3. An autoscaler that does not work also holds up a pod that does not exist yet.
@@ -193,8 +207,9 @@ class Steps:
         ]
 
     @cached_property
-    def _gated(self) -> set[str]:
-        return {pod.key for pod in self._decoded.pods if pod.spec.scheduling_gates}
+    def _gated(self) -> dict[str, Pod]:
+        """Return the pods as they are stored, with the gates that a queue is predicted to remove."""
+        return {pod.key: pod for pod in self._decoded.pods if pod.spec.scheduling_gates}
 
     @cached_property
     def _denied(self) -> set[str]:

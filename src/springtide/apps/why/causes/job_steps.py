@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from springtide.apps.why.causes.base import Cause, NextAction
 from springtide.apps.why.causes.job_plan import JobPlan
 from springtide.apps.why.causes.starting import OwnPods, Scheduled
+from springtide.apps.why.causes.workload import PodNotEvaluated
 from springtide.apps.why.report import STARTING, Verdict
 from springtide.apps.why.selection.custom_jobs import custom_stall
 from springtide.apps.why.selection.job_selection import SelectedJob
@@ -211,6 +212,10 @@ def _with_delay(job: SelectedJob, cause: Cause, delay: Delay) -> Observed:
         if cause.next_action is NextAction.START:
             cause = OwnPods(text=f"may be stuck: {delay.text}")
         return Observed(cause, delay=delay, doubt=doubt)
+    if delay.kind is DelayKind.GATE:
+        if cause.verdict is Verdict.UNKNOWN:
+            cause = PodNotEvaluated(pod=delay.pod.partition("/")[2], obstacle=delay.text)
+        return Observed(cause)
     if delay.kind is DelayKind.LATER_PHASE:
         # The verdict lets `why` pass, and the outlook keeps `--wait` waiting.
         return Observed(Scheduled(outlook=Outlook.WAITING, progress=delay.text), delay=delay)

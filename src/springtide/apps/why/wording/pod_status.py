@@ -32,7 +32,7 @@ from springtide.state.timeline.scheduler_activity import is_untried
 from springtide.state.timeline.steps import PodPrediction, Steps
 
 _OBSTACLES: Final = frozenset(
-    {Step.LEAVE, Step.CREATE_VOLUME, Step.JOIN, Step.RESTART, Step.ROLL_OUT, Step.RUN}
+    {Step.LEAVE, Step.CREATE_VOLUME, Step.JOIN, Step.RESTART, Step.ROLL_OUT, Step.RUN, Step.UNGATE}
 )
 
 
