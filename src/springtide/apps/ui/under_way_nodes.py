@@ -1,30 +1,22 @@
 """The nodes that are on their way, and the jobs for which they were requested."""
 
 from collections import defaultdict
-from collections.abc import Collection, Mapping, Sequence
-from operator import attrgetter
-from typing import Final
+from collections.abc import Mapping, Sequence
 
 import msgspec
 from msgspec.structs import replace
 
+from springtide.apps.groups.growing import growing_excerpt
 from springtide.apps.groups.node_requests import NodeRequest, NodeRequests, RequestedNodes
 from springtide.apps.groups.published import is_foreign_status
 from springtide.apps.groups.scale_ups import with_scale_ups
 from springtide.apps.ui.autoscaler import AutoscalerState
-from springtide.engine.autoscaler.readiness import is_initialized
 from springtide.engine.devices.family import DeviceFamily
-from springtide.engine.templates.builder import group_nodes
-from springtide.model.accelerators import accelerator_family
-from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.state.assemble import assemble
 from springtide.state.pod_owners import workload_name
 from springtide.wire.autoscaler_status import AutoscalerStatus, is_stale
 from springtide.wire.documents import DecodedInput
-
-SAMPLE_NODES: Final = 5
-"""This many usable nodes of a group show which devices a new one must get."""
 
 
 class NewNodes(msgspec.Struct, kw_only=True, rename="camel"):
@@ -108,7 +100,7 @@ class _Growth:
         self.rows: dict[str, NewNodes] = {}
 
     def add_upcoming(self, families: Mapping[str, DeviceFamily]) -> None:
-        if (excerpt := self._excerpt()) is None:
+        if (excerpt := growing_excerpt(self._decoded)) is None:
             return
         for sized in assemble(excerpt, families).groups:
             if sized.upcoming:
@@ -147,34 +139,6 @@ class _Growth:
         known.names = (*known.names, *part.names)
         return known
 
-    def _excerpt(self) -> DecodedInput | None:
-        """Return the growing groups with few nodes, as all templates take too long for each change."""
-        decoded, groups = self._decoded, []
-        nodes: dict[str, Node] = {}
-        for group in decoded.groups:
-            status = decoded.scale_ups.get(group.name)
-            if status is None or not (status.requested or status.young or status.stalled):
-                continue
-            groups.append(group)
-            new, others = {*status.young, *dict(status.stalled)}, []
-            for node in group_nodes(group, decoded.nodes):
-                if node.name in new and not _seems_usable(node, group.ignored_taints):
-                    nodes[node.name] = node
-                else:
-                    others.append(node)
-            others.sort(key=attrgetter("is_ready", "created"))
-            nodes.update((node.name, node) for node in others[-SAMPLE_NODES:])
-        if not groups:
-            return None
-        return DecodedInput(
-            groups=tuple(replace(group, min_size=0) for group in groups),
-            scale_ups=decoded.scale_ups,
-            nodes=tuple(nodes.values()),
-            pods=tuple(pod for pod in decoded.pods if pod.node_name in nodes),
-            profiles=decoded.profiles,
-            device_objects=decoded.device_objects,
-        )
-
     def _add(self, name: str, count: int | None, detail: str = "") -> NewNodes:
         self.rows[name] = NewNodes(group=name, count=count, detail=detail)
         return self.rows[name]
@@ -183,10 +147,3 @@ class _Growth:
         if name in self.rows:
             return self.rows[name]
         return next(filter(None, map(self.rows.get, self._node_groups(name))), None)
-
-
-def _seems_usable(node: Node, startup_taints: Collection[str]) -> bool:
-    for name, amount in node.allocatable:
-        if "/" in name and amount.nano and accelerator_family(name):
-            return is_initialized(node, startup_taints)
-    return False

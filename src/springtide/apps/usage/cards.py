@@ -76,7 +76,7 @@ def _free_state(cell: DeviceCell, reading: Reading | None, doubts: NodeDoubts) -
 
 
 def _contradicts(reading: Reading, cell: DeviceCell, faults: Mapping[str, Fault]) -> bool:
-    """Return whether a card works now, or has lately worked since the jobs of its pods ended."""
+    """Return whether a card works now, or has lately worked since its pods should have stopped."""
     if reading.activity.holder_works_now:
         return True
     if reading.activity.is_unused:

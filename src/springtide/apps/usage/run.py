@@ -14,6 +14,12 @@ from springtide.apps.usage.amounts import Totals
 from springtide.apps.usage.consumers import Consumers
 from springtide.apps.usage.devices import ClusterDevices, DeviceLister, name_order
 from springtide.apps.usage.doubts import node_doubts
+from springtide.apps.usage.incomplete import (
+    group_faults,
+    stalled_groups,
+    with_group_faults,
+    without_working,
+)
 from springtide.apps.usage.measured.compose import MeasuredCluster, MeasuredResult, failure
 from springtide.apps.usage.measured.items import little_used, unused
 from springtide.apps.usage.outlook import compute_outlooks
@@ -39,6 +45,7 @@ from springtide.engine.scheduler.dra.pod_claims import claim_keys
 from springtide.model.node_group import pool_name
 from springtide.state.checks.completeness import headroom_problems, missing_pods
 from springtide.state.evaluation import Evaluation
+from springtide.state.partial_groups import PartialGroup
 from springtide.state.queues.admission import Queues
 from springtide.state.registry import PlacementPolicies
 from springtide.state.relevance import Subject
@@ -104,7 +111,12 @@ class UsageCounter:
         if measurement and measurement.history:
             nodes = evaluation.state.snapshot.ledger.nodes
             overlay = MeasuredCluster(measurement, decoded, nodes, devices.counted)
-        accounts, prices = self._count(evaluation, devices, price_list, overlay)
+        self._cache.advance()
+        stalled = stalled_groups(decoded, evaluation.policies)
+        accounts, prices = self._count(evaluation, devices, price_list, overlay, stalled)
+        # Work on one device shows that the whole group works, so its other devices are no waste.
+        if stalled and len(rest := without_working(stalled, accounts)) < len(stalled):
+            accounts, prices = self._count(evaluation, devices, price_list, overlay, rest)
         self.accounts = accounts
         if overlay:
             measured = overlay.result(accounts, selection)
@@ -164,6 +176,7 @@ class UsageCounter:
         devices: ClusterDevices,
         price_list: PriceList,
         overlay: MeasuredCluster | None,
+        stalled: Sequence[PartialGroup],
     ) -> tuple[list[NodeAccount], list[tuple[str, Price]]]:
         """Return the accounts of the nodes by name, and the prices that the report shows."""
         decoded, snapshot, selection = (
@@ -174,19 +187,22 @@ class UsageCounter:
         groups = {group.name: group for group in decoded.groups}
         count, accounts = partial(node_account, selection=selection), []
         prices: dict[tuple[str, Price], None] = {}
-        self._cache.advance()
-        faults, incomplete = HolderFaults(decoded), _nodes_without_holders(decoded)
+        holders, incomplete = HolderFaults(decoded), _nodes_without_holders(decoded)
+        by_group = group_faults(stalled, decoded)
         for row, cells in enumerate(devices.nodes):
             if not cells.devices and cells.status is not NodeStatus.DEGRADED:
                 continue
             node, group = snapshot.ledger.nodes[row], groups.get(cells.group)
             price, pods = price_list.node_price(node, group), snapshot.evictable.residents.on(row)
+            faults = holders.on(pods)
+            if by_group:
+                faults = with_group_faults(faults, by_group, (pod.key for pod in pods))
             evidence = NodeEvidence(
                 cells=cells,
                 pool=pool_name(node, group),
                 price=price.hourly,
                 pods=pods,
-                faults=faults.on(pods),
+                faults=faults,
                 suspects=[
                     p for p in pods if may_use_unrequested_devices(p, decoded.device_objects)
                 ],

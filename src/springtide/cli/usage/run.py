@@ -24,7 +24,6 @@ from springtide.cli.usage.table import render
 
 SKIPPED_KINDS: Final = frozenset(
     {"CSIDriver", "CSINode", "CSIStorageCapacity", "PodDisruptionBudget", "VolumeAttachment"}
-    | {"NodeClaim"}
 )
 """These decide which nodes can go, which the report does not say for selected pods."""
 
@@ -49,6 +48,8 @@ def execute(flags: UsageFlags) -> UsageReport:
             *flags.input.resolve_report(),
             reporter=reporter,
             skipped_kinds=SKIPPED_KINDS if selection else frozenset(),
+            # They show whether a node is coming for an incomplete group.
+            events_in=[selection.namespace] if selection and selection.namespace else (),
         )
         require_namespace(decoded, flags.input.cluster.namespace, may_be_empty=True)
         decoded = resolve_groups(replace(decoded, prices=prices), label=flags.input.group_by_label)

@@ -47,8 +47,8 @@ _DAY_S: Final = 24 * _HOUR_S
 class Fault(msgspec.Struct, frozen=True, gc=False):
     """A pod's `problem` completes the sentence "The pod is".
 
-    `job` is `Kind/namespace/name` of the finished job that has left the pod behind, if one has,
-    and `ended_s` the time of its end, if that is known.
+    `job` is `Kind/namespace/name` of the finished job that has left the pod behind, if one has.
+    `ended_s` is when the pod's work has ended, if that is known: later work disputes the fault.
     """
 
     problem: str
@@ -140,7 +140,7 @@ class HolderFaults:
         if not due_s or self._now_s - due_s < Step.LEAVE.normal_s:
             return None
         remedy = f"Check the finalizers of {pod.key}, and the kubelet's log on its node."
-        return Fault(f"stuck terminating for {_coarse_age(self._now_s - due_s)}", remedy)
+        return Fault(f"stuck terminating for {coarse_age(self._now_s - due_s)}", remedy)
 
     def _left_over(self, pod: Pod) -> Fault | None:
         if pod.owner is None or pod.owner.kind in _ENDLESS_KINDS:
@@ -201,7 +201,7 @@ class HolderFaults:
         return Fault(problem, remedy, job=key.label, ended_s=ended_s)
 
 
-def _coarse_age(seconds: float) -> str:
+def coarse_age(seconds: float) -> str:
     """Round a time down so far that the pods of a workload read alike, and seldom change."""
     if days := int(seconds // _DAY_S):
         return pluralize(days, "day")

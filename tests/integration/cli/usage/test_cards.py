@@ -22,6 +22,7 @@ from tests.support.builders.device_holders import (
     waiting,
 )
 from tests.support.builders.gpu_clusters import GPU, MIG, hami_node, node_groups, plain_node, stored
+from tests.support.builders.half_started import training_job
 from tests.support.builders.scale_down import pod_on_card
 
 BLANK = 0x7FFFFFFFFFFFFFF0
@@ -189,6 +190,23 @@ def test_work_vetoes_the_status_of_a_pod(usage, case, kind):
 
     assert found == kind
     assert "CrashLoopBackOff" in text
+
+
+@pytest.mark.parametrize(("case", "wasted"), [("busy", 0), ("nightly", 0), ("idle", 2)])
+def test_work_on_one_card_vetoes_the_waste_of_a_whole_group(usage, now_s, case, wasted):
+    job, *pods = training_job(fields={"gpus": 1}, Master=["a"], Worker=["b", ""])
+    for pod in pods:
+        since = format_timestamp(now_s - 60 * 9 * DAY)
+        pod["metadata"]["creationTimestamp"] = since
+        pod["status"]["conditions"][0]["lastTransitionTime"] = since
+    nodes = [cloud_node(name, "g5.xlarge", 1) for name in "ab"]
+    for node in nodes:
+        node["status"]["conditions"][0]["lastHeartbeatTime"] = format_timestamp(now_s)
+
+    report = usage(case, *nodes, job, *pods)
+
+    assert report["bill"]["wasted"]["devices"] == wasted
+    assert "Disputed" not in [kind for kind, _ in said(report)]
 
 
 @pytest.mark.parametrize(("case", "kind"), [("busy", "Disputed"), ("idle", "Unavailable")])
