@@ -457,6 +457,23 @@ def test_a_defect_gives_one_finding(check, text, damage):
     assert text in str(finding)
 
 
+@pytest.mark.parametrize(("binds", "count"), [(1, 1), (2**40, 0)], ids=["expired", "current"])
+def test_running_pods_of_a_gang_scheduler_that_is_gone_give_a_finding(binds, count):
+    cluster = Cluster()
+    metadata = {"name": "train", "namespace": "ml", "creationTimestamp": "2025-12-31T10:00:00Z"}
+    spec = {"nodeName": "a", "schedulerName": "springtide-gang", "containers": [{"name": "c"}]}
+    cluster.pods.append({"metadata": metadata, "spec": spec, "status": {"phase": "Running"}})
+    records = {"version": 1, "scheduler": "springtide-gang", "expires": 0, "entries": []}
+    status = {"metadata": {"name": "springtide-gang-status", "namespace": "kube-system"}}
+    cluster.configmaps.append(
+        status | {"data": {"evicted": json.dumps(records | {"binds": binds})}}
+    )
+
+    findings = cluster.report().findings
+
+    assert [item.object for item in findings] == ["Scheduler/springtide-gang"] * count
+
+
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("other", ["cluster-autoscaler", "karpenter/controller"])
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Checks that the gang scheduler has its nodes' devices to itself, and the limits behind Volcano."""
+"""Checks that the gang scheduler runs and has its nodes' devices to itself, and the limits behind Volcano."""
 
 import re
 from collections.abc import Iterator, Sequence
@@ -15,6 +15,7 @@ from springtide.state.gang_policies.contested_nodes import find_contests
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.gang_policies.split_jobs import indexed_jobs, split_jobs
 from springtide.state.pod_owners import workload_name
+from springtide.state.timeline.scheduler_absence import ABSENCE_REMEDY, gang_scheduler_absence
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.installation import Deployment
 
@@ -22,9 +23,15 @@ _REPLACES_VOLCANO: Final = re.compile(rf"gang run.*--scheduler-name[= ]{VOLCANO_
 
 
 def check_schedulers(decoded: DecodedInput) -> Iterator[Finding]:
-    if any(pod.spec.scheduler_name == GANG_SCHEDULER for pod in decoded.pods):
-        for item in find_contests(decoded.pods, build_cluster_state(decoded), GANG_SCHEDULER):
-            yield Finding("schedulers", f"Node/{item.nodes[0]}", item.message, item.remedy)
+    pods = [pod for pod in decoded.pods if pod.spec.scheduler_name == GANG_SCHEDULER]
+    if not pods:
+        return
+    users = sorted({workload_name(pod) for pod in pods if not pod.is_finished})
+    if users and (evidence := gang_scheduler_absence(decoded)):
+        message = f"It does not run: {evidence}. No new pod of {join_truncated(users)} gets a node."
+        yield Finding("schedulers", f"Scheduler/{GANG_SCHEDULER}", message, ABSENCE_REMEDY)
+    for item in find_contests(decoded.pods, build_cluster_state(decoded), GANG_SCHEDULER):
+        yield Finding("schedulers", f"Node/{item.nodes[0]}", item.message, item.remedy)
 
 
 def check_volcano_claims(

@@ -22,6 +22,7 @@ from springtide.wire.config.fields import PROFILE_KIND
 from springtide.wire.custom_resources import CustomResourceCollector
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import DocumentError
+from springtide.wire.gang_records import PublishedRecords
 from springtide.wire.k8s.pool_kinds import is_autoscaler_status
 from springtide.wire.origin import Origin
 from springtide.wire.published_groups import PublishedGroups, PublishedGroupsError
@@ -80,7 +81,11 @@ def _with_trusted_records(decoded: DecodedInput, namespace: str) -> DecodedInput
         for item in decoded.gang_records
         if item.entries and item.namespace not in trusted
     ]
-    records = tuple(item for item in decoded.gang_records if item.namespace in trusted)
+    # Of any other status, only the fact remains that it exists, so that its scheduler may run.
+    records = tuple(
+        item if item.namespace in trusted else PublishedRecords(1, item.scheduler, 0, ())
+        for item in decoded.gang_records
+    )
     return replace(decoded, gang_records=records, notes=(*decoded.notes, *notes[:1]))
 
 

@@ -1,9 +1,10 @@
 """The steps of the scheduler, and of the provisioners of volumes that it waits for."""
 
-import re
 from collections.abc import Callable, Sequence
 from functools import cached_property
 from typing import Final
+
+from msgspec.structs import replace
 
 from springtide.base.timestamps import parse_timestamp
 from springtide.model.gang import GANG_SCHEDULER, PodGroup
@@ -17,6 +18,11 @@ from springtide.state.timeline.events import RECENT_S, PodEvents
 from springtide.state.timeline.facts import GATED, NEEDS_VOLUME, Timelines
 from springtide.state.timeline.names import scheduler_name
 from springtide.state.timeline.room import Room, node_facts
+from springtide.state.timeline.scheduler_absence import (
+    ABSENCE_REMEDY,
+    SchedulerAbsence,
+    scheduler_pods,
+)
 from springtide.state.timeline.scheduler_activity import SchedulerActivity, is_untried
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.pod_specs import DEFAULT_SCHEDULER
@@ -45,13 +51,41 @@ class SchedulerSteps:
         self._is_blocked = is_blocked
         self._activity = SchedulerActivity(decoded, state)
         self.room = Room(decoded, state, timelines)
+        self._absence = SchedulerAbsence(decoded, self._activity, actors, self.room)
+
+    def unless_absent(
+        self, step: Stall | Delay | None, pod: Pod, *, is_new: bool
+    ) -> Stall | Delay | None:
+        """Return the pod's `step`, or else that of a scheduler which evidently does not run."""
+        name = pod.spec.scheduler_name
+        if self._activity.is_built_in(name):
+            return step
+        if isinstance(step, Stall) and step.actor != scheduler_name(pod):
+            return step
+        evidence = self._absence.of_status(name)
+        # What has happened to this pod says more than what has happened to another.
+        if not (evidence or isinstance(step, Stall)):
+            evidence = self._absence.of_neglect(name)
+        # A stored pod has its own timeline, which may show that the scheduler works all the same.
+        if not evidence and is_new:
+            evidence = self._actors.outage(scheduler_pods(name))
+        # A scheduler that has never left a trace may as well be misspelled.
+        if not (evidence and self._activity.has_trace(name)):
+            return step
+        late = (
+            step
+            if isinstance(step, Stall)
+            else Stall(step=Step.SCHEDULE, actor=scheduler_name(pod))
+        )
+        word = f"that scheduler does not run: {evidence}"
+        return replace(late, word=word, remedy=ABSENCE_REMEDY, has_failed=True)
 
     def schedule(self, pod: Pod, *, fits: bool) -> Stall | Delay | None:
         """Return the step for a stored pod that its queue has released."""
         is_error = pod.scheduled_reason == SCHEDULER_ERROR
         # The gang scheduler also has to evict for a pod that does not fit, and to end a hold.
         is_abandoned = pod.spec.scheduler_name == GANG_SCHEDULER and bool(
-            pod.scheduled_message and self._actors.outage(_scheduler_pods(GANG_SCHEDULER))
+            pod.scheduled_message and self._actors.outage(scheduler_pods(GANG_SCHEDULER))
         )
         if self.awaited_claim(pod) or not (is_error or is_abandoned or pod.key in self.pending):
             return None
@@ -100,7 +134,7 @@ class SchedulerSteps:
             timeline,
             word=reason and f'its PodGroup is Pending: "{reason}"',
             has_failed=bool(group.pending_reason) and is_current,
-            controller=_scheduler_pods(name),
+            controller=scheduler_pods(name),
         )
 
     def _refusal(self, group: PodGroup) -> str:
@@ -154,7 +188,7 @@ class SchedulerSteps:
         """A rejection that the input does not explain is a doubt, which `evidence` reports."""
         is_error = pod.scheduled_reason == SCHEDULER_ERROR and not is_race(pod.scheduled_message)
         change = self.room.superseding(pod)
-        is_down = self._actors.outage(_scheduler_pods(pod.spec.scheduler_name))
+        is_down = self._actors.outage(scheduler_pods(pod.spec.scheduler_name))
         if not (is_error or change or is_down):
             return None
         timeline = self._timelines.of_pod(pod).plus([change] if change and not is_error else [])
@@ -185,7 +219,7 @@ class SchedulerSteps:
             timeline,
             word=word,
             has_failed=has_failed,
-            controller=_scheduler_pods(pod.spec.scheduler_name),
+            controller=scheduler_pods(pod.spec.scheduler_name),
             remedy=remedy,
         )
 
@@ -193,7 +227,7 @@ class SchedulerSteps:
         activity, name = self._activity, pod.spec.scheduler_name
         if not is_untried(pod):
             return False
-        if self._actors.outage(_scheduler_pods(name)):
+        if self._actors.outage(scheduler_pods(name)):
             return True
         if name == DEFAULT_SCHEDULER and not activity.shows_attempts(pod, fits=fits):
             return False
@@ -244,12 +278,3 @@ class SchedulerSteps:
     @cached_property
     def pending(self) -> set[str]:
         return {pod.key for pod in self._state.snapshot.pending}
-
-
-def _scheduler_pods(name: str) -> str:
-    """Return the expression for the names of a scheduler's own pods."""
-    if name == DEFAULT_SCHEDULER:
-        return "^kube-scheduler"
-    if name == GANG_SCHEDULER:
-        return f"^{GANG_SCHEDULER}"
-    return re.escape(name if "scheduler" in name else f"{name}-scheduler")

@@ -32,6 +32,9 @@ class SchedulerActivity:
         self._profiles = state.frameworks.by_name.keys()
         self._traces: dict[str, bool] = {}
 
+    def is_built_in(self, name: str) -> bool:
+        return name in _BUILT_IN
+
     def is_modelled(self, name: str) -> bool:
         """Return whether the scheduler's rules are known. HAMi's is recognized under any name."""
         is_known = name in _MODELLED or name in self._profiles or name in self._device_schedulers

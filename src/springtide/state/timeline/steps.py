@@ -147,6 +147,7 @@ class Steps:
             step = self._gates.release(gated)
         elif is_stored and not is_withheld:
             step = self._released(pod, prediction)
+        step = self.scheduler.unless_absent(step, pod, is_new=is_new)
         volume = self.scheduler.volume(pod, is_stored=not is_new)
         # 3. An autoscaler that does not work also holds up a pod that does not exist yet.
         node = None

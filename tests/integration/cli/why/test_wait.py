@@ -634,7 +634,8 @@ def test_the_wait_outlasts_a_hold_of_the_gang_scheduler(wait):
     held["status"]["nominatedNodeName"] = "n0"
     message = "evicted for other/holder; its previous nodes are busy"
     held["status"]["conditions"][0] |= {"reason": "WaitingForPreviousNode", "message": message}
-    wait.put(JOB, held, of_gang_scheduler(HOLDER, priority=9))
+    own = life.pod("springtide-gang-5d8f", None, node="control", namespace="kube-system")
+    wait.put(JOB, held, of_gang_scheduler(HOLDER, priority=9), own)
 
     assert wait.run("job/w", script=starts_later(wait, 900), timeout="20m") == 0
     assert "evicted for Pod other/holder" in " ".join(wait.out.split())

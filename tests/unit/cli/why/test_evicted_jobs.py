@@ -118,5 +118,5 @@ def test_a_live_report_does_not_trust_a_status_in_a_tenants_namespace(namespace,
 
     live = with_published_groups(decoded, "ours", 0)
 
-    assert len(live.gang_records) == count
+    assert sum(bool(item.entries or item.binds) for item in live.gang_records) == count
     assert ("--autoscaler-namespace" in str(live.notes)) is not bool(count)
