@@ -95,7 +95,10 @@ def _may_have_peers(pod: Pod) -> bool:
         return True
     if pod.owner is None or pod.owner.kind not in _ROWS:
         return False
-    return pod.owner.kind != _JOB or meets_peers(pod) or _row(_JOB, pod) is not JOB_SET
+    if pod.owner.kind != _JOB or meets_peers(pod):
+        return True
+    # Its Job may be Volcano's, or a launcher.
+    return _row(job_name(pod).partition("/")[0], pod) is not JOB_SET
 
 
 def _row(kind: str, pod: Pod) -> WorkloadKind | None:

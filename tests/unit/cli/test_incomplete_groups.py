@@ -41,10 +41,21 @@ def test_report_names_the_job_the_missing_pods_and_a_command_that_works(reports,
 
     assert (item["owner"], item["cost"]["devices"]) == (JOB, 16)
     assert item["problem"] == (
-        "2 pods are unable to work without 2 other pods, which have had no node for over an hour."
+        "2 pods are unable to work without 2 other pods that have no node, the first for over an hour."
     )
     assert item["remedy"] == "See `springtide why pytorchjob/default/train`."
     assert reports.job(objects, "pytorchjob/default/train")["job"] == JOB
+
+
+def test_command_for_a_gang_of_bare_pods_works(reports, waste):
+    pods = [member("a", None, "n0", {}), member("b", None, "", {})]
+    for pod in pods:
+        pod["metadata"]["annotations"] = {"springtide.io/gang": "pair"}
+    objects = [*nodes(1), *pods]
+
+    ((owner, item),) = waste(objects).items()
+
+    assert reports.job(objects, item["remedy"].split()[-1].strip("`."))["job"] == owner
 
 
 def test_table_csv_selection_and_page_agree(reports, waste):

@@ -124,6 +124,16 @@ def test_mpi_job_needs_every_worker_unless_it_may_be_elastic(objects, is_partial
     assert found(objects) == ([("", 3, 2, 2)] if is_partial else [])
 
 
+def test_mpi_workers_wait_for_a_launcher_that_has_only_the_older_role_label():
+    job, _, *workers = training_job("MPIJob", Launcher=[""], Worker=["n0", "n1"])
+    labels = {
+        "training.kubeflow.org/job-name": "train",
+        "training.kubeflow.org/job-role": "launcher",
+    }
+
+    assert found([job, *job_pods("train-launcher", [""], labels), *workers]) == [("", 2, 1, 1)]
+
+
 def test_launcher_that_is_created_later_is_not_awaited():
     spec = {"launcherCreationPolicy": "WaitForWorkersReady"}
     job, _, *workers = training_job("MPIJob", spec=spec, Launcher=[""], Worker=["n0", "n1"])

@@ -8,7 +8,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 from springtide.apps.usage.accounts import NodeAccount
-from springtide.base.formatting import pluralize
 from springtide.state.partial_groups import PartialGroup, partial_groups
 from springtide.state.present import present_s
 from springtide.state.registry import PlacementPolicies
@@ -57,14 +56,19 @@ def group_faults(groups: Sequence[PartialGroup], decoded: DecodedInput) -> dict[
         since_s = max(group.since_s for group in own)
         kind, _, name = job.partition("/")
         fault = Fault(
-            f"unable to work without {pluralize(needed, 'other pod')}, "
-            f"which {'has' if needed == 1 else 'have'} had no node for {coarse_age(now_s - since_s)}",
+            _problem(needed, coarse_age(now_s - since_s)),
             f"See `springtide why {kind.lower()}/{name}`.",
             # A pod may use its device while it starts, and only then wait for the others.
             ended_s=since_s + INCOMPLETE_S_MAX,
         )
         faults.update((pod.key, fault) for group in own for pod in group.bound)
     return faults
+
+
+def _problem(needed: int, age: str) -> str:
+    if needed == 1:
+        return f"unable to work without 1 other pod, which has had no node for {age}"
+    return f"unable to work without {needed} other pods that have no node, the first for {age}"
 
 
 def with_group_faults(
