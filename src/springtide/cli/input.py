@@ -58,9 +58,7 @@ class InputFlags(Flags, frozen=True):
 
     def resolve_report(self) -> tuple[tuple[str, ...], ClusterOptions | None]:
         """Like `resolve`, but with a kubeconfig at hand, its cluster needs no flag."""
-        # Manifests and --groups alone plan for a cluster that has no nodes yet.
-        is_planned = self.groups and self.has_files()
-        if is_planned or self.cluster.has_all_namespaces or not default_kubeconfigs(os.environ):
+        if self.cluster.has_all_namespaces or not default_kubeconfigs(os.environ):
             return self.resolve()
         cluster = self.cluster._replace(has_all_namespaces=True, is_implied=True)
         return replace(self, cluster=cluster).resolve()

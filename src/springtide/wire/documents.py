@@ -293,10 +293,13 @@ class InputDecoder:
 
     @property
     def describes_cluster(self) -> bool:
-        """Return whether nodes, stored pods or node groups have been read."""
-        objects = self._objects
-        has_nodes = objects.nodes or self._custom.groups or self._pool_objects
-        return bool(has_nodes) or any(pod.created for pod in objects.pods.values())
+        """Return whether nodes, stored pods, or groups that need no node as a model have been read."""
+        objects, groups = self._objects, self._custom.groups.values()
+        if objects.nodes or any(pod.created for pod in objects.pods.values()):
+            return True
+        if groups and all(group.template for group in groups):
+            return True
+        return not all(pool_kinds.only_annotates(kind) for kind, _, _ in self._pool_objects)
 
     @property
     def needs_namespace(self) -> bool:

@@ -203,6 +203,7 @@ def test_node_groups_describe_a_cluster_unless_they_come_from_their_flag(
 ):
     manifest = write_list(tmp_path / "new.json", [{"apiVersion": "v1", **pod("t", "new")}])
     group = {"name": "g", "nodeSelector": {"matchLabels": {"pool": "g"}}, "maxSize": 1}
+    group["template"] = {"capacity": {"cpu": 4}}
     document = {"apiVersion": "springtide.io/v1alpha1", "kind": "NodeGroups", "groups": [group]}
     groups = write_list(tmp_path / "groups.json", [document])
 
@@ -210,7 +211,7 @@ def test_node_groups_describe_a_cluster_unless_they_come_from_their_flag(
         monkeypatch.setenv("KUBECONFIG", kubeconfig(tmp_path / "config", server.url))
         code = run(["plan", "-A", "-f", manifest, flag, groups])
 
-    assert (code == 0, bool(server.requests)) == (is_live, is_live)
+    assert (code, bool(server.requests)) == (0, is_live)
 
 
 @pytest.mark.exhaustive

@@ -45,13 +45,51 @@ def test_a_manifest_alone_is_evaluated_in_the_current_cluster(command, server, c
     assert json.loads(capsys.readouterr().out)["input"]["nodes"] == 1
 
 
+@pytest.mark.parametrize("command", ["why", "plan", "headroom", "usage", "consolidate"])
+@pytest.mark.usefixtures("server")
+def test_groups_add_to_the_current_cluster(command, capsys):
+    code = run([command, "-f", "pod.json", "--groups", "groups.json", "-o", "json"])
+
+    assert (code, json.loads(capsys.readouterr().out)["input"]["nodes"]) == (0, 1)
+
+
+SIZE = {"name": "h", "nodeSelector": {"matchLabels": {"pool": "h"}}, "maxSize": 2, "price": 3}
+OVERLAY = {"apiVersion": "karpenter.sh/v1alpha1", "kind": "NodeOverlay", "metadata": {"name": "o"}}
+
+
+@pytest.mark.parametrize(
+    ("document", "is_live"),
+    [
+        (GROUPS, False),
+        (GROUPS | {"groups": [SIZE | {"instanceType": "g5.xlarge"}]}, False),
+        (GROUPS | {"groups": [SIZE]}, True),
+        (GROUPS | {"groups": [*GROUPS["groups"], SIZE]}, True),
+        (OVERLAY | {"spec": {"requirements": [], "price": "1"}}, True),
+    ],
+    ids=["template", "instance type", "size and price", "mixed", "overlay"],
+)
+def test_a_file_that_only_annotates_a_cluster_does_not_replace_it(document, is_live, server):
+    Path("more.json").write_text(json.dumps(document))
+
+    assert (run(["plan", "-f", "pod.json", "-f", "more.json"]), bool(server.requests)) == (
+        0,
+        is_live,
+    )
+
+
+def test_without_a_kubeconfig_groups_are_a_cluster_without_nodes(server, monkeypatch):
+    monkeypatch.setenv("KUBECONFIG", "/dev/null")
+
+    assert (run(["plan", "pod.json", "--groups", "groups.json"]), server.requests) == (0, [])
+
+
 @pytest.mark.exhaustive
 @pytest.mark.parametrize(
     "arguments",
     [
         ["why", "-f", "pod.json", "-f", "node.json"],
         ["plan", "pod.json", "groups.json"],
-        ["plan", "pod.json", "--groups", "groups.json"],
+        ["plan", "pod.json", "node.json", "--groups", "groups.json"],
         ["snapshot", "pod.json"],
     ],
     ids=" ".join,

@@ -61,7 +61,7 @@ def execute(flags: WhyFlags, *, queries_extender: bool) -> WhyReport:
     """Print and return the report. With `queries_extender`, a running extender is tried first."""
     source, cluster = flags.input, None
     if not flags.server:
-        if flags.pods and not (source.groups or source.has_files()):
+        if flags.pods and not source.has_files():
             # Like -A, a pod name without other input refers to the current cluster.
             source = replace(source, cluster=source.cluster._replace(has_all_namespaces=True))
         _, cluster = source.resolve_report()

@@ -33,6 +33,11 @@ def is_pool_kind(group: str, kind: str) -> bool:
     return is_template or (group, kind) in POOL_KINDS
 
 
+def only_annotates(kind: str) -> bool:
+    """Return whether a pool object only adds sizes, prices or settings to a pool of another object."""
+    return kind in {"ConfigMap", "NodeOverlay"} or kind.endswith(("NodeClass", "MachineTemplate"))
+
+
 def cloud_objects(value: object, origin: Origin) -> Iterator[PoolObject]:
     """Yield the pools in a value without a kind, if a cloud's command line tool printed it.
 
