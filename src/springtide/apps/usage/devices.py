@@ -149,7 +149,7 @@ def _node_cells(
     super_pod = source.npu.node.super_pod if source.npu else -1
     holdings = {pod.key: state.snapshot.ledger.holdings[pod.uid] for pod in source.pods}
     gap = None if source.hami_families else _counting_gap(node, counted.devices, holdings)
-    status, problem, remedy = node_status(node, counted)
+    status, problem, remedy = node_status(node, counted, source.pods)
     blocker = _node_blocker(node, holdings, smallest) if counted.devices else ""
 
     def cell(device: CountedDevice) -> DeviceCell:
