@@ -290,7 +290,10 @@ class KueueDecisions:
     def _rejected(self, job: Job, entry: Entry) -> Admission:
         queue, pod_sets = entry.queue, entry.workload.pod_sets
         if obstacle := self._explainer.obstacle(queue, pod_sets):
-            return self._held(job, never(obstacle.cause, obstacle.remedy + self._unseen(queue)))
+            refusal = never(obstacle.cause, obstacle.remedy + self._unseen(queue))
+            return self._held(
+                job, self.queues.transformation_doubt(entry.workload, queue) or refusal
+            )
         behind = entry.behind.label if entry.behind else ""
         shortfalls = self._explainer.shortfalls(queue, pod_sets)
         room = "" if shortfalls or behind else self._explainer.missing_room(queue, pod_sets)
@@ -312,6 +315,8 @@ class KueueDecisions:
         """Return why a job is behind `head`, unless it is simply not its turn."""
         other = self.queues.resolve(head.namespace, head.queue)
         if other is queue and (obstacle := self._explainer.obstacle(queue, head.pod_sets)):
+            if self.queues.transformation_doubt(head, queue):
+                return None
             return waiting(
                 f"{head.label} is ahead of it under StrictFIFO, and can never be admitted: {obstacle.cause}",
                 f"Delete or correct {head.label}.{self._unseen(queue)}",

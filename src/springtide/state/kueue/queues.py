@@ -7,9 +7,11 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.base import kueue_keys
+from springtide.base.resource_names import is_extended_resource
 from springtide.base.selectors import Selector
 from springtide.engine.kueue.requests import charged_requests
 from springtide.engine.kueue.scheduler import QueueState, build_queues
+from springtide.model.accelerators import WHOLE_DEVICE_RESOURCES
 from springtide.model.admission import AdmissionState
 from springtide.model.kueue import ClusterQueue, KueueConfig, KueueObjects, Workload
 from springtide.model.pod import Pod
@@ -100,6 +102,32 @@ class KueueQueues:
                 )
                 return unknown(cause, CONFIG_HINT)
         return None
+
+    def transformation_doubt(self, workload: Workload, queue: QueueState) -> Hold | None:
+        """Return why a request without quota may be charged as another resource."""
+        is_recorded = any(item.requests is not None for item in workload.pod_sets)
+        if self._decoded.kueue_config or is_recorded or workload.message:
+            return None
+        uncovered = queue.assigner.smallest_demand(workload.pod_sets).uncovered
+        if not uncovered:
+            return None
+        covered = {resource for _, resource in queue.spec.quotas if is_extended_resource(resource)}
+        for pod_set in workload.pod_sets:
+            covered.difference_update(dict(charged_requests(pod_set.spec, self.config)))
+        # A pool at zero has no node to offer its accelerators.
+        invented = covered.difference(self._offered_resources, WHOLE_DEVICE_RESOURCES)
+        if not invented:
+            return None
+        cause = (
+            f"ClusterQueue {queue.spec.name} has no quota for {', '.join(uncovered)}, but has one "
+            f"for {min(invented)}, which no node offers, so Kueue may transform the request"
+        )
+        return unknown(cause, CONFIG_HINT)
+
+    @cached_property
+    def _offered_resources(self) -> set[str]:
+        templates = (group.template for group in self._decoded.groups if group.template)
+        return {name for node in (*self._decoded.nodes, *templates) for name, _ in node.allocatable}
 
     def queue_of(self, pod: Pod, workload: Workload | None = None) -> str:
         """Return the ClusterQueue of a pod, from its Workload or else from labels, or ''."""
