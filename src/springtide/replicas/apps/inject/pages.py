@@ -31,7 +31,7 @@ def derive_application(chart: Chart, request: InjectRequest) -> Document:
                     f"No container of {chart.name} is known to run {request.server}: "
                     "pass the server's page as --metrics-url."
                 )
-            requests["url"] = [_root_url(server) + server.known.page for server in servers]
+            requests["url"] = [url for server in servers for url in _page_urls(server)]
             requests["health"] = known.health and _health_url(servers[0])
     return _given({"requests": _given(requests), "timeout": timeout, "drain": request.drain_url})
 
@@ -41,12 +41,24 @@ def _given(fields: Document) -> Document:
 
 
 def _health_url(server: ServerContainer) -> str:
-    port = "".join(server.values(server.known.health_port))
-    root = f"http://127.0.0.1:{port}" if port.isdecimal() else _root_url(server)
-    return root + server.known.health
+    port = server.supervisor_port or "".join(server.values(server.known.health_port))
+    return (
+        f"http://127.0.0.1:{port if port.isdecimal() else _plain_port(server)}{server.known.health}"
+    )
 
 
-def _root_url(server: ServerContainer) -> str:
+def _page_urls(server: ServerContainer) -> list[str]:
+    first, count, page = int(_plain_port(server)), server.rank_count, server.known.page
+    if count is None:
+        raise InjectError(
+            f"{server.container.name} has a port for each rank, and their number is unknown: pass "
+            f"--metrics-url http://127.0.0.1:PORT{page} for each, from {first} upwards."
+        )
+    return [f"http://127.0.0.1:{port}{page}" for port in range(first, first + count)]
+
+
+def _plain_port(server: ServerContainer) -> str:
+    """Return the server's port. Raises `InjectError` unless it is known, and serves plain HTTP."""
     container = server.container
     has_tls = " --ssl-" in f" {container.command_line}" or "TLS" in str(
         server.values("NIM_SSL_MODE")
@@ -64,7 +76,7 @@ def _root_url(server: ServerContainer) -> str:
             f"The port of {container.name} is unknown: pass --metrics-url "
             f"http://127.0.0.1:PORT{server.known.page} for each server in it."
         )
-    return f"http://127.0.0.1:{port}"
+    return port
 
 
 def probe_actions(container: WorkloadContainer, *kinds: str) -> list[Document]:
@@ -85,10 +97,27 @@ def find_port(server: ServerContainer) -> ServerPort:
     if sum(other not in (pod.sidecar, pod.proxy) for other in pod.long_running) > 1:
         # The Service may lead to a proxy, which need not declare its port.
         targeted &= declared
+    if server.has_rank_ports:
+        return _first_rank_port(server, {*filter(str.isdecimal, (*probed, *targeted))})
     number = _choose_port(server, probed, {*filter(str.isdecimal, targeted)}, declared)
     # A declared port is only a comment, but a wrong probe or Service would have been noticed.
     used = sorted(filter(str.isdecimal, {*probed, *targeted} - _other_ports(server)))
     return ServerPort(number, _doubt(server, number, used))
+
+
+def _first_rank_port(server: ServerContainer, used: set[str]) -> ServerPort:
+    """Probes and Services may lead to any rank or to the supervisor, so only the setting counts."""
+    settings = _port_settings(server)
+    if not settings and server.has_unseen_settings:
+        return ServerPort("")
+    number = _only(settings) if settings else str(server.known.port)
+    if not number.isdecimal():
+        return ServerPort("")
+    own = {str(int(number) + rank) for rank in range(server.rank_count or 1)}
+    used = used - _other_ports(server)
+    if used.isdisjoint({*own, server.supervisor_port}):
+        return ServerPort(number, _doubt(server, number, sorted(used)))
+    return ServerPort(number)
 
 
 def _doubt(server: ServerContainer, number: str, used: list[str]) -> str:

@@ -27,6 +27,9 @@ _VALUE: Final = r"""[=\s\0"'\\]+(?:[\w.:\[\]]*:)?)(\d+\b(?!\.)|\$\(\w+\)|\$\w+|\
 def move_port(chart: Chart, container: WorkloadContainer, old: int, new: int) -> Document:
     """Return the container's fields that move it, or none if the template does not show how."""
     for server in recognized_servers(chart):
+        # One flag would move the ports of all ranks.
+        if server.container is container and server.has_rank_ports:
+            return {}
         if server.container is container and find_port(server).number == str(old):
             return _move_known(server, old, new)
     if fields := _replace_flag(chart, container, _FLAG, old, new):

@@ -22,6 +22,7 @@ from springtide.wire.validation import FieldPath
 _REFERENCE: Final = re.compile(r"\$\((\w+)\)|\$(\w+)|\$\{(\w+)(?::?-([\w./-]*))?\}")
 _EXPANDED_LENGTH_MAX: Final = 4096
 """A longer value is a prompt or a template, and holds no flag."""
+_RANK_COUNT: Final = re.compile(r"[1-9][0-9]{0,2}")
 _DECLARATIONS: Final = frozenset({"export", "local", "readonly", "declare", "set"})
 
 
@@ -65,6 +66,28 @@ class ServerContainer:
             self.sure_values(name) if name.startswith("-") else self.values(name)
             for name in settings
         )
+
+    @property
+    def has_rank_ports(self) -> bool:
+        """Whether each rank has a port of its own."""
+        return self.known.ranks is not None and self.has_any(self.known.ranks.flags)
+
+    @property
+    def rank_count(self) -> int | None:
+        """The number of ports that serve requests, or None if the input does not tell it."""
+        if not (self.known.ranks and self.has_rank_ports):
+            return 1
+        counts = {*next(filter(None, map(self.values, self.known.ranks.counts)), [])}
+        count = counts.pop() if len(counts) == 1 else ""
+        return int(count) if _RANK_COUNT.fullmatch(count) else None
+
+    @property
+    def supervisor_port(self) -> str:
+        """The port of the ranks' supervisor, which need not be a number, or ''."""
+        ranks = self.known.ranks
+        if not (ranks and self.has_rank_ports):
+            return ""
+        return [str(ranks.supervisor_port), *self.values(ranks.supervisor_flag)][-1]
 
     def values(self, setting: str) -> list[str]:
         """Return what a flag or a variable may be set to."""
@@ -166,7 +189,7 @@ def _flag_values(line: str, flag: str) -> list[str]:
     """A flag may have underscores, as in vLLM. One letter counts only before a number."""
     if not flag:
         return []
-    value = r"""[^\s"';)]*""" if flag.startswith("--") else r"\d+"
+    value = r"""[^\s"';)]*""" if len(flag) > len("-p") else r"\d+"
     return re.findall(
         rf"""(?<![\w-]){flag.replace("-", "[-_]")}(?![\w.-])[=\s"'\\]*({value})""", line
     )

@@ -7,6 +7,18 @@ import msgspec
 from msgspec.structs import replace
 
 
+class RankPorts(msgspec.Struct, frozen=True, kw_only=True):
+    """With one of the `flags`, each rank of a pod is a server, on the ports from the server's own upwards.
+
+    The first of the `counts` that is set gives their number. A supervisor checks the health of all.
+    """
+
+    flags: tuple[str, ...]
+    counts: tuple[str, ...]
+    supervisor_flag: str
+    supervisor_port: int
+
+
 class KnownServer(msgspec.Struct, frozen=True, kw_only=True):
     """`program` and `image` are patterns. A setting is a flag, or else a variable.
 
@@ -32,6 +44,7 @@ class KnownServer(msgspec.Struct, frozen=True, kw_only=True):
     health: str = "/health"
     health_port: str = ""
     timeout: str = ""
+    ranks: RankPorts | None = None
 
 
 SERVERS: Final = {
@@ -44,6 +57,13 @@ SERVERS: Final = {
         metrics_off="--disable-log-stats",
         http_off=("--grpc", "--headless", "--uds"),
         own_drain="--shutdown-timeout",
+        # As in vLLM's `DPSupervisor`.
+        ranks=RankPorts(
+            flags=("--data-parallel-multi-port-external-lb", "-dpm"),
+            counts=("--data-parallel-size-local", "-dpl", "--data-parallel-size", "-dp"),
+            supervisor_flag="--data-parallel-supervisor-port",
+            supervisor_port=9256,
+        ),
     ),
     "sglang": KnownServer(
         gauges=("sglang:num_running_reqs", "sglang:num_queue_reqs"),
