@@ -339,7 +339,7 @@ class Evaluation:
     @cached_property
     def steps(self) -> Steps:
         """Return what each stored job waits for, and who has not done their part."""
-        return Steps(self.decoded, self.state, self.blocker)
+        return Steps(self.decoded, self.state, self.blocker, has_hidden_request)
 
     @cached_property
     def _pod_checks(self) -> PodChecks:

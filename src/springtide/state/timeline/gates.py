@@ -5,7 +5,7 @@ only if the input shows neither reason.
 """
 
 from collections import defaultdict
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from functools import cache
 from typing import Final, NamedTuple
 
@@ -42,12 +42,18 @@ class _Excuse(NamedTuple):
 
 class GateSteps:
     def __init__(
-        self, state: AdmittedState, timelines: Timelines, actors: Actors, room: Room
+        self,
+        state: AdmittedState,
+        timelines: Timelines,
+        actors: Actors,
+        room: Room,
+        has_hidden_request: Callable[[Pod], bool],
     ) -> None:
         self._state = state
         self._timelines = timelines
         self._actors = actors
         self._room = room
+        self._has_hidden_request = has_hidden_request
         self._tied = cache(self._tied_in)
         self._excuses: dict[object, _Excuse] = {}
 
@@ -93,12 +99,14 @@ class GateSteps:
         return self._excuses[key]
 
     def _no_room(self, relatives: Sequence[Pod]) -> str:
-        """Return a clause if the gated pods do not all fit."""
+        """Return a clause if the gated pods are not known to all fit."""
         held = [
             _without_gates(pod)
             for pod in relatives
             if pod.spec.scheduling_gates and not pod.is_terminating
         ]
+        if any(map(self._has_hidden_request, held)):
+            return "of devices that were not evaluated"
         state = self._state
         overlay = Overlay(state.snapshot.ledger)
         with overlay.trial():
@@ -106,7 +114,7 @@ class GateSteps:
         if not result.unplaced:
             return ""
         if not result.placed:
-            return "it has no room"
+            return "the input shows no room for it"
         return f"there is room for only {len(result.placed)} of the {len(held)} gated pods"
 
     def _tied_in(self, namespace: str, domains: tuple[str, ...]) -> dict[_Tie, list[Pod]]:

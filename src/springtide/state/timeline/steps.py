@@ -49,11 +49,19 @@ class PodPrediction(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Steps:
-    """`is_blocked` says that a pod is known not to start, whichever volumes it gets."""
+    """`is_blocked` says that a pod is known not to start, whichever volumes it gets.
+
+    A pod that `has_hidden_request` needs devices that the filters do not see.
+    """
 
     def __init__(
-        self, decoded: DecodedInput, state: AdmittedState, is_blocked: Callable[[Pod], object]
+        self,
+        decoded: DecodedInput,
+        state: AdmittedState,
+        is_blocked: Callable[[Pod], object],
+        has_hidden_request: Callable[[Pod], bool],
     ) -> None:
+        self._has_hidden_request = has_hidden_request
         self._decoded = decoded
         self._state = state
         self._owners = owners = PodOwners(decoded)
@@ -94,7 +102,9 @@ class Steps:
     def _gates(self) -> "GateSteps":
         from springtide.state.timeline.gates import GateSteps  # noqa: PLC0415 - rarely needed
 
-        return GateSteps(self._state, self.timelines, self.actors, self.scheduler.room)
+        return GateSteps(
+            self._state, self.timelines, self.actors, self.scheduler.room, self._has_hidden_request
+        )
 
     def news(self, pod: Pod) -> list[tuple[str, InputEvent]]:
         """Return a pod's events without the refusals that our companion makes up for."""

@@ -78,6 +78,13 @@ def test_gang_that_does_not_fit_gets_the_facts(why):
     )
 
 
+def test_no_room_is_claimed_for_a_share_that_is_not_modelled(why):
+    pod = gated()
+    pod["metadata"]["annotations"] = {"gpu-fraction": "0.5"}
+
+    assert "perhaps because of devices that were not evaluated" in why([pod], "job/w")[1]
+
+
 def test_unrelated_pods_behind_the_same_gate_excuse_nothing(why):
     others = [gated(name="other", owner=CLIQUE, labels={}), life.pod("busy", None)]
 
