@@ -18,7 +18,7 @@ from springtide.state.quota_admission import denied_by_quota, without_usage
 from springtide.state.scope import Scope
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import object_of
-from springtide.wire.k8s.controllers.table import REVISION_LABELS
+from springtide.wire.k8s.controllers.table import REVISION_LABELS, TABLE
 from springtide.wire.k8s.controllers.template_changes import needs_other_room
 from springtide.wire.k8s.workloads import WorkloadEntry
 
@@ -120,9 +120,21 @@ def _denied_surges(decoded: DecodedInput) -> Iterator[InputProblem]:
 
 def earlier_revisions(kind: str, pods: Sequence[Pod]) -> tuple[Pod, ...]:
     """Return the bound pods of a rollout that are of another revision than its newest pending one."""
-    label = REVISION_LABELS.get(kind)
+    if kind in REVISION_LABELS:
+        return _of_earlier_revisions(REVISION_LABELS[kind], pods)
+    row = next((row for row in TABLE if row.kind == kind and row.rolls_each_role), None)
+    if row is None:
+        return ()
+    old: list[Pod] = []
+    for role in sorted({row.role_of(pod.labels) for pod in pods}):
+        members = [pod for pod in pods if row.role_of(pod.labels) == role]
+        old += _of_earlier_revisions(REVISION_LABELS["Deployment"], members)
+    return tuple(old)
+
+
+def _of_earlier_revisions(label: str, pods: Sequence[Pod]) -> tuple[Pod, ...]:
     pending = [pod for pod in pods if not pod.node_name and label in pod.labels]
-    if not (label and pending):
+    if not pending:
         return ()
     newest = max(pending, key=lambda pod: pod.created).labels[label]
     return tuple(pod for pod in pods if pod.node_name and pod.labels.get(label) != newest)

@@ -417,6 +417,7 @@ waiting:
       text: 'Unschedulable: "0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory."'
       count: 1
     outlook: Waiting
+    withoutNewNodes: null
   - job: StatefulSet/team-b/big
     verdict: Never
     answer: 'It can never start: on 3 nodes, all 8 devices lack memory: largest free is 80 GiB, 90000 MiB requested.'
@@ -485,6 +486,7 @@ waiting:
       text: 'Unschedulable: "0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory."'
       count: 1
     outlook: Never
+    withoutNewNodes: null
   - job: StatefulSet/team-b/svc
     verdict: StartsAfterScaleUp
     answer: 'It starts after adding 1 node to a100-80g: on 2 nodes, all 8 devices lack memory: largest free is 8 GiB of 80 GiB, 64 GiB requested.'
@@ -557,5 +559,6 @@ waiting:
       text: 'Unschedulable: "0/6 nodes are available: 1 4/4 CardInsufficientMemory, 2 node unregistered, 3 8/8 CardInsufficientMemory."'
       count: 1
     outlook: Waiting
+    withoutNewNodes: null
   causes: []
 failing: []

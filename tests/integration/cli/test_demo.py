@@ -31,7 +31,7 @@ def test_the_reports_show_the_waiting_jobs_one_diagnosis_and_the_waste(capsys):
 
     output = capsys.readouterr().out
     assert output.startswith("3 jobs wait for 22 GPUs.")
-    assert "Deployment serving-prod/qwen-72b-instruct (1 pod of 4 L40S) starts" in output
+    assert "Deployment serving-prod/qwen-72b-instruct (1 pod of 4 L40S) cannot start" in output
     assert "22 of 59 devices do no work" in output
     assert "Incomplete" not in output
 

@@ -218,11 +218,11 @@ def _demand(resource: str, amount: int, *, pods: int) -> PodDemand:
 def _with_verdict(row: WaitingJob, job: JobWhy) -> WaitingJob:
     return replace(
         row,
-        cause=STUCK if job.overdue else VERDICT_TITLES[job.verdict],
+        cause=STUCK if job.overdue else VERDICT_TITLES[job.shown_verdict],
         pods=row.pods or job.pending,
         created=job.created,
         wants=job.wants,
-        verdict=job.verdict,
+        verdict=job.shown_verdict,
         answer=job.answer,
         summary=job.cause.text if job.cause and not job.starts_now else "",
         evidence=job.evidence,

@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import Final
 
+from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.moves_report import describe_moves
 from springtide.apps.why.causes.base import Diagnosis, Remedy
 from springtide.apps.why.report import (
@@ -44,10 +45,10 @@ def job_report(job: Diagnosis) -> JobWhy:
     if job.stall:
         remedy, provisional = job.stall.remedy, None
         verdict = Verdict.UNKNOWN if verdict in _PROMISES else verdict
-    hold, added = cause.queue_hold, cause.added_nodes
+    hold, added, offer = cause.queue_hold, cause.added_nodes, cause.offer
     admission, deciding = hold or next(iter(job.admissions), None), _cause_report(job)
     answer = f"It {_describe_capacity(job) if job.capacity_object else _describe_job(job)}"
-    evidence = (*cause.evidence(job), *filter(None, [job.news]))
+    evidence = (*cause.evidence(job), *filter(None, [job.idle_pods, job.news]))
     if job.warning and (quoted := job.warning.sentence_after(answer, *evidence)):
         evidence = (quoted, *evidence)
     return JobWhy(
@@ -80,22 +81,30 @@ def job_report(job: Diagnosis) -> JobWhy:
         overdue=overdue_step(job.stall, with_time=True) if job.stall else None,
         failure=job.failure,
         outlook=job.outlook,
+        without_new_nodes=offer.without if offer and verdict is Verdict.AFTER_SCALE_UP else None,
     )
+
+
+def _precedes_stall(job: Diagnosis) -> bool:
+    """Return whether the job needs no new node, and so its cause says more than a refusal of one."""
+    return job.stall is not None and job.stall.step is Step.ADD_NODE and job.cause.offer is not None
 
 
 def _cause_report(job: Diagnosis) -> CauseReport:
     cause, alone = job.cause, job.cause.explained_pod()
-    reason = job.doubt_clause if job.doubt and cause.verdict in GETTING_ROOM else cause.reason(job)
+    is_promise = cause.verdict in GETTING_ROOM and not cause.offer
+    reason = job.doubt_clause if job.doubt and is_promise else cause.reason(job)
     reason = (
         reason or f"it {_describe_capacity(job) if job.capacity_object else cause.describe(job)}"
     )
     pod = alone.pods[0] if alone else job.pod
-    text = sentence(job.stall.describe() if job.stall else reason)
+    stall = None if _precedes_stall(job) else job.stall
+    text = sentence(stall.describe() if stall else reason)
     # The list of waiting jobs shows nothing but this text.
     if job.warning:
         text = f"{text} {job.warning.sentence_after(text)}".rstrip()
     return CauseReport(
-        kind="Overdue" if job.stall else cause.kind,
+        kind="Overdue" if stall else cause.kind,
         text=text,
         pod=pod,
         obstacle=alone.obstacle if alone else None,
@@ -105,6 +114,8 @@ def _cause_report(job: Diagnosis) -> CauseReport:
 
 def _describe_job(job: Diagnosis) -> str:
     cause, victims = job.cause, job.cause.victims
+    if job.stall and _precedes_stall(job):
+        return f"{cause.describe(job)}. {sentence(job.stall.describe())}"
     if job.stall:
         later = "" if explains_all(job.stall) else cause.describe_later(job)
         if job.stall.step is Step.START and job.pending:
@@ -148,7 +159,7 @@ def _describe_capacity(job: Diagnosis) -> str:
 
 
 def _advice(job: Diagnosis) -> Iterator[Advice]:
-    if job.stall:
+    if job.stall and not _precedes_stall(job):
         yield Advice(kind="Overdue", text=job.stall.remedy)
         if explains_all(job.stall):
             return
@@ -163,7 +174,15 @@ def _advice(job: Diagnosis) -> Iterator[Advice]:
         text = f"{describe_moves(job.reused)}; {effect} without a new node"
         yield Advice(kind=ChangeKind.MOVE_PODS.value, text=sentence(text))
     yield from (Advice(kind=remedy.kind, text=remedy.text) for remedy in _unaccepted(job))
-    yield from job.cause.advice(job)
+    advice = job.cause.advice(job)
+    if offer := job.cause.offer:
+        yield from islice(advice, 1)
+        unseen = "" if offer.is_refused else " (the input shows no autoscaler)"
+        text = f"Add {format_added(offer.added)} yourself{unseen}{offer.price}."
+        yield Advice(kind=ChangeKind.ADD_NODE.value, text=text)
+    yield from advice
+    if job.stall and _precedes_stall(job):
+        yield Advice(kind="Overdue", text=job.stall.remedy)
 
 
 def _unaccepted(job: Diagnosis) -> Sequence[Remedy]:

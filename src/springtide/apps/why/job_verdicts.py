@@ -1,6 +1,6 @@
 """Gives jobs their verdicts, beside all other pending pods."""
 
-from collections.abc import Container, Sequence
+from collections.abc import Sequence
 from math import inf
 
 from msgspec.structs import replace
@@ -16,7 +16,6 @@ from springtide.apps.why.pod_predictions import PodPredictions
 from springtide.apps.why.question import Question
 from springtide.apps.why.report import JobWhy
 from springtide.apps.why.selection.job_selection import SelectedJob
-from springtide.apps.why.selection.waiting import unscheduled_jobs, with_scheduled
 from springtide.apps.why.timeline import job_timeline
 from springtide.model.problem import InputProblem
 from springtide.state.checks.completeness import is_complete
@@ -84,12 +83,20 @@ def _pod_problems(
     return list(predictions.check([pod for pod in question.unscheduled if pod.key in keys], keys))
 
 
-def causes_of(question: Question, labels: Container[str]) -> dict[str, Cause]:
-    """Return the causes of these waiting jobs, of which the question has only some pods."""
-    evaluation, clock = question.evaluation, question.clock
-    decoded = evaluation.decoded
-    unscheduled = unscheduled_jobs((*decoded.pods, *decoded.manifests))
-    jobs = with_scheduled([job for job in unscheduled if job.label in labels], decoded.pods)
-    planner = JobPlanner(evaluation, clock, question.request.plan)
-    cluster = JobCluster(evaluation, jobs, clock, planner, question.explainer, advises=False)
+def causes_of(question: Question, jobs: Sequence[SelectedJob]) -> dict[str, Cause]:
+    """Return by label the causes of jobs of which the question has only some pods."""
+    cluster = _own_cluster(question, jobs, advises=False)
     return {job.label: JobCauses(cluster, job).first().cause for job in jobs}
+
+
+def circular_waits(question: Question, jobs: Sequence[SelectedJob]) -> list[JobWhy]:
+    """Return the verdicts on those of such jobs whose room is held by pods that wait in turn."""
+    evaluator = JobEvaluator(_own_cluster(question, jobs, advises=True))
+    diagnoses = (evaluator.diagnose(job, ())[0] for job in jobs)
+    return [job_report(item) for item in diagnoses if item.cause.is_circular and not item.stall]
+
+
+def _own_cluster(question: Question, jobs: Sequence[SelectedJob], *, advises: bool) -> JobCluster:
+    evaluation, clock = question.evaluation, question.clock
+    planner = JobPlanner(evaluation, clock, question.request.plan)
+    return JobCluster(evaluation, jobs, clock, planner, question.explainer, advises=advises)

@@ -8,6 +8,7 @@ from springtide.apps.why.causes.reported_warnings import ReportedWarning, newest
 from springtide.apps.why.pod_predictions import PodPredictions, is_unplaced
 from springtide.apps.why.question import Question
 from springtide.apps.why.report import JobWhy, PodWhy
+from springtide.apps.why.selection.waiting import whole_jobs
 from springtide.apps.why.wording.pod_status import with_stall
 from springtide.engine.explain.changes import ChangeKind
 from springtide.model.pod import Pod
@@ -87,7 +88,8 @@ class PodObservations:
         """Yield those pods whose job starts once others have left, and not by new nodes alone."""
         from springtide.apps.why.job_verdicts import causes_of  # noqa: PLC0415 - slow to load
 
-        causes = causes_of(self._question, set(map(workload_name, pods)))
+        jobs = whole_jobs(self._evaluation.decoded, set(map(workload_name, pods)))
+        causes = causes_of(self._question, jobs)
         waiting = {label for label, cause in causes.items() if cause.awaits_leaving_pods}
         return (pod for pod in pods if workload_name(pod) in waiting)
 

@@ -7,8 +7,9 @@ from msgspec.structs import replace
 
 from springtide.apps.groups.node_requests import NodeRequests
 from springtide.apps.why.question import EVALUATED_STATES, Question
-from springtide.apps.why.report import PodWhy, State, WastedDevices
+from springtide.apps.why.report import JobWhy, PodWhy, State, WastedDevices
 from springtide.apps.why.selection.pod_selection import SelectedPod
+from springtide.apps.why.selection.waiting import whole_jobs
 from springtide.apps.why.wording.advice import CHECKED_JOBS_MAX
 from springtide.apps.why.wording.pod_status import (
     describe_status,
@@ -17,12 +18,14 @@ from springtide.apps.why.wording.pod_status import (
     with_coming_node,
     with_events,
     with_hold,
+    with_jobs_cause,
     with_karpenter_refusal,
 )
 from springtide.engine.explain.changes import ChangeKind
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.checks.pods import has_hidden_request
+from springtide.state.partial_groups import partial_groups
 from springtide.state.pod_owners import workload_name
 from springtide.state.reporting.reporter import Reporter
 
@@ -41,7 +44,9 @@ class PodPredictions:
 
         # 1. Gather the facts: how each pod fits on its own, and what the other pods change of that.
         alone = self._explain_alone(reporter)
-        self._wasted = self._wasted_devices(alone)
+        lacking = self._named_without_room(alone)
+        self._wasted = self._wasted_devices(lacking)
+        self._circular = self._circular_waits(lacking)
         self._plans = self._plans_by_pod()
         self._forecast = self._gang_forecast()
 
@@ -87,6 +92,8 @@ class PodPredictions:
         pod, entry = selected.pod, self._with_plans_moves(alone)
         if pod.key in self._wasted:
             entry = replace(entry, wasted=self._wasted[pod.key])
+        if pod.key in self._circular:
+            entry = with_jobs_cause(entry, self._circular[pod.key])
         if pod.key in self._plans:
             entry = self._plans[pod.key].beside_others(pod, entry)
         is_evaluated = selected.state in EVALUATED_STATES
@@ -138,27 +145,46 @@ class PodPredictions:
 
         return with_moves_first(entry, self._evaluation, question.clock, request.now_s)
 
-    def _wasted_devices(self, alone: Mapping[str, PodWhy]) -> dict[str, WastedDevices]:
-        """Return by pod key the wasted devices on which the job of a named pod would start."""
+    def _named_without_room(self, alone: Mapping[str, PodWhy]) -> dict[str, list[Pod]]:
+        """Return by their job the named pods that lack room and a verdict, if those jobs are few."""
         question = self._question
         if not (question.request.knows_jobs and question.names_anything):
             return {}
-        keys_by_job: dict[str, list[str]] = {}
+        by_job: dict[str, list[Pod]] = {}
         for pod in (item.pod for item in question.pods if item.pod.key not in question.job_pods):
             entry = alone[pod.key]
             lacks_room = entry.state is State.WAITING and entry.obstacle is not None
             if lacks_room or self._evaluation.state.holds(pod):
-                keys_by_job.setdefault(workload_name(pod), []).append(pod.key)
-        if not keys_by_job or len(question.jobs) + len(keys_by_job) > CHECKED_JOBS_MAX:
+                by_job.setdefault(workload_name(pod), []).append(pod)
+        return by_job if len(question.jobs) + len(by_job) <= CHECKED_JOBS_MAX else {}
+
+    def _wasted_devices(self, by_job: Mapping[str, Sequence[Pod]]) -> dict[str, WastedDevices]:
+        """Return by pod key the wasted devices on which the pod's job would start."""
+        if not by_job:
             return {}
         from springtide.apps.why.causes.wasted import WastedRoom  # noqa: PLC0415 - slow to load
 
-        room = WastedRoom(self._evaluation, question.clock)
+        room = WastedRoom(self._evaluation, self._question.clock)
         wasted: dict[str, WastedDevices] = {}
-        for label, keys in keys_by_job.items():
+        for label, pods in by_job.items():
             if advice := room.advice_by_name(label):
-                wasted |= dict.fromkeys(keys, advice)
+                wasted |= {pod.key: advice for pod in pods}
         return wasted
+
+    def _circular_waits(self, by_job: Mapping[str, Sequence[Pod]]) -> dict[str, JobWhy]:
+        """Return by pod key the verdict on the pod's job, if pods that wait for it hold its room."""
+        if not by_job:
+            return {}
+        evaluation = self._evaluation
+        jobs = whole_jobs(evaluation.decoded, by_job)
+        has_groups = bool(partial_groups(evaluation.decoded))
+        jobs = [job for job in jobs if has_groups or evaluation.has_old_pods(job.label, job.pods)]
+        if not jobs:
+            return {}
+        from springtide.apps.why.job_verdicts import circular_waits  # noqa: PLC0415 - slow to load
+
+        verdicts = circular_waits(self._question, jobs)
+        return {pod.key: verdict for verdict in verdicts for pod in by_job[verdict.job]}
 
     def _plans_by_pod(self) -> "dict[str, JobPlan]":
         """A pod that fits alone may not fit beside the others. A plan says which do."""

@@ -99,7 +99,12 @@ class Question:
             GangFitCache(state.snapshot.gangs, existing, self._policy_jobs),
             shows_all_nodes=self.request.tells_all_nodes,
             counts_other_nodes=not self.is_table,
+            is_autoscaled=self._is_autoscaled,
         )
+
+    def _is_autoscaled(self, group: str) -> bool:
+        """An input that has only nodes and pods says nothing against an autoscaler."""
+        return not self.request.knows_jobs or self.evaluation.steps.autoscalers.is_known(group)
 
     @cached_property
     def planner(self) -> "JobPlanner":

@@ -166,7 +166,7 @@ class ObstacleReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
     For a shortage, the nearest `node` has `free` of its `allocatable` `resource`, of which the pod
     `requested` more. A new node of `group` would help, but for its `limit`. `fault` is set if no
-    new node helps, and the repair of another node's devices would.
+    autoscaler is known to add a node that helps, and the repair of another node's devices would.
     """
 
     kind: ObstacleKind
@@ -324,6 +324,8 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     A job with an `overdue` step is no success, and is `Unknown` if it would otherwise get its nodes.
     Nor is one with a `failure`, which says what does not work although nobody is late.
     The `timeline` of a stored job has the facts about it and about the pod that decides, the oldest first.
+    If no autoscaler is known to add its new nodes, and its `cause` costs nothing to remove, it has a second
+    verdict `withoutNewNodes`.
     The `outlook` says what comes of waiting, and decides when `--wait` ends.
     """
 
@@ -357,6 +359,12 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     failure: str = ""
     timeline: tuple[TimelineEntry, ...] = ()
     outlook: Outlook = Outlook.WAITING
+    without_new_nodes: Verdict | None = None
+
+    @property
+    def shown_verdict(self) -> Verdict:
+        """Return the verdict that goes with its cause."""
+        return self.without_new_nodes or self.verdict
 
     @property
     def starts_now(self) -> bool:
@@ -366,6 +374,7 @@ class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 class WaitingCause(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """This many `jobs` wait for `devices`, with one `verdict` and a cause of one `kind`.
 
+    That is their verdict without new nodes, if they have one.
     `text` is true of them all. The `oldest` was `created` then, and `example` is its own cause, if
     that says more. Without a verdict, each of their pods was only checked on its own. If it
     `needsAttention`, waiting is not known to end the cause.

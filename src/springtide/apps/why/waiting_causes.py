@@ -38,7 +38,7 @@ PLANNED_PODS_MAX: Final = 100
 JUDGING_S_MAX: Final = 10.0
 """The time for the verdicts on all other jobs."""
 
-_BY_OBSTACLE: Final = frozenset({"ScaleUp", "NodesInUse", "PodFitsNowhere"})
+_BY_OBSTACLE: Final = frozenset({"ScaleUp", "NodesInUse", "NodesUnusable", "PodFitsNowhere"})
 """For any other kind of cause, a pod's obstacle is only evidence."""
 _PASSING: Final = frozenset({ObstacleKind.IN_USE, ObstacleKind.CONFLICT})
 _OBSTACLES: Final = {
@@ -61,6 +61,9 @@ _KINDS: Final = {
     "ScaleUp": "the existing nodes have no room for all their pods",
     "ScaleUpFailed": "a scale-up for them has failed",
     "TooLarge": "each is too large for the nodes that it may use",
+    "Rollout": "the new pods of their rollouts need what the old ones hold",
+    "Deadlock": "half-started jobs hold their room, and cannot get their other pods scheduled",
+    "HalfStarted": "each is half started, and its other pods have no room even without other jobs",
     "PodDenied": "admission denies their pods",
     "PodBlocked": "their pods wait for something other than room",
     "PodNotEvaluated": "their pods were not evaluated",
@@ -133,8 +136,8 @@ class CauseGrouper:
         has_failed = bool(verdict.overdue or verdict.failure) or cause.kind == "ScaleUpFailed"
         facts = _Facts(
             kind=cause.kind,
-            verdict=verdict.verdict,
-            needs_attention=has_failed or verdict.verdict in {Verdict.NEVER, Verdict.UNKNOWN},
+            verdict=verdict.shown_verdict,
+            needs_attention=has_failed or verdict.shown_verdict in {Verdict.NEVER, Verdict.UNKNOWN},
             is_doubted=verdict.provisional is not None,
         )
         held = next(filter(self._evaluation.state.holds, job.pods), None)

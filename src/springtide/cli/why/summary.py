@@ -99,7 +99,7 @@ def _beyond_jobs(report: WhyReport) -> list[PodWhy]:
     covered = {pod for job in report.jobs for pod in job.pending}
     covered.update(job.cause.pod for job in report.jobs if job.cause)
     # The answer for a job names the pod that is worst off. `-o wide` lists the others.
-    is_told = all(job.cause and job.cause.pod and not job.pending for job in report.jobs)
+    is_told = all(map(_covers_bound_pods, report.jobs))
     items = []
     for item in report.pods:
         is_settled = item.state in _SETTLED and not item.failure
@@ -109,6 +109,13 @@ def _beyond_jobs(report: WhyReport) -> list[PodWhy]:
         if not covered.issuperset(item.pods):
             items.append(item)
     return items
+
+
+def _covers_bound_pods(job: JobWhy) -> bool:
+    if job.cause is None:
+        return False
+    # That the pods of a half-started job do not work is only its symptom.
+    return job.cause.kind in {"Deadlock", "HalfStarted"} or bool(job.cause.pod and not job.pending)
 
 
 def job_answer(job: JobWhy, style: TableStyle) -> list[str]:
@@ -248,11 +255,11 @@ def _table(headers: Sequence[str], rows: Sequence[_Row], style: TableStyle) -> l
 
 
 def _urgency(job: JobWhy) -> int:
-    return -1 if job.overdue else list(VERDICT_TITLES).index(job.verdict)
+    return -1 if job.overdue else list(VERDICT_TITLES).index(job.shown_verdict)
 
 
 def _colour(job: JobWhy) -> str:
-    return "red" if job.overdue or job.failure else _COLOURS.get(job.verdict, _WAITS)
+    return "red" if job.overdue or job.failure else _COLOURS.get(job.shown_verdict, _WAITS)
 
 
 def _next_command(waiting: WaitingJobs, input_arguments: Sequence[str]) -> list[str]:
@@ -272,7 +279,7 @@ def _row(job: JobWhy, now_s: float) -> tuple[str, str, str, str]:
         wants += " +" if len(job.wants) > 1 else ""
     name, verdict = (
         job.job.partition("/")[2],
-        STUCK if job.overdue else VERDICT_TITLES[job.verdict],
+        STUCK if job.overdue else VERDICT_TITLES[job.shown_verdict],
     )
     return (
         escape_controls(name),

@@ -27,7 +27,7 @@ from springtide.state.cluster_state import ClusterState
 from springtide.state.timeline.actors import Actors
 from springtide.state.timeline.containers import REPEATS_MIN
 from springtide.state.timeline.device_plugins import plugin_warnings
-from springtide.state.timeline.events import FAILED_SCALE_UP
+from springtide.state.timeline.events import FAILED_SCALE_UP, NO_SCALE_UP
 from springtide.state.timeline.facts import Timelines
 from springtide.state.timeline.names import AUTOSCALER, KARPENTER
 from springtide.state.timeline.room import node_facts
@@ -42,6 +42,7 @@ AFTER_FAILURE: Final = "Wait for the next try, correct the failure, or allow oth
 PRIORITY_MIN: Final = -10
 REFUSAL_S: Final = 10 * 60
 """Both repeat their event on a pod every five minutes."""
+_EVENTS: Final = frozenset({TRIGGERED, NO_SCALE_UP, FAILED_SCALE_UP, "Nominated"})
 _NO_DEVICES: Final = "ResourceNotRegistered"
 _PODS: Final = {
     AUTOSCALER: "cluster-autoscaler|springtide-autoscaler",
@@ -68,9 +69,20 @@ class AutoscalerSteps:
             return KARPENTER
         return AUTOSCALER if self._has_autoscaler else ""
 
+    def is_known(self, group: str) -> bool:
+        """Return whether the input shows an autoscaler that may serve a group, if only by events."""
+        return bool(self.actor(group)) or self._has_events
+
     def is_shown(self, pod: Pod, group: str) -> bool:
         """Return whether the input shows an autoscaler for a pod's new node, if only by events."""
         return bool(self.actor(group) or self._has_scaled_up or self._timeline(pod, group)[0])
+
+    def has_refused(self, pod: Pod) -> bool:
+        """Return whether an autoscaler's latest word on a pod is that it adds no node for it."""
+        if not self._has_events:
+            return False
+        fact = self._timeline(pod, "")[1].word(Stage.NODE)
+        return fact is not None and self._is_refusal(fact)
 
     def outage(self, actor: str) -> str:
         """Return why an autoscaler is not working, as a clause; or '' if the input shows no such thing."""
@@ -302,6 +314,11 @@ class AutoscalerSteps:
     def _has_scaled_up(self) -> bool:
         events = chain.from_iterable(self._decoded.events.values())
         return any(event.reason == TRIGGERED for event in events)
+
+    @cached_property
+    def _has_events(self) -> bool:
+        events = chain.from_iterable(self._decoded.events.values())
+        return any(event.reason in _EVENTS for event in events)
 
     @cached_property
     def _has_node_pools(self) -> bool:

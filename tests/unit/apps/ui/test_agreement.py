@@ -57,7 +57,7 @@ def test_rows_have_the_names_wants_ages_and_verdicts_of_the_list(export, why):
 
     listed = [re.split(r"  +", line) for line in why(EXAMPLE).splitlines() if " × " in line]
     assert rows == [["speech/whisper-large-v3-batch", "1 × 8 H100", "13d", "failing"], *listed]
-    assert [row[2] for row in listed] == ["1d", "3h", "18m"]
+    assert [row[2] for row in listed] == ["1d", "18m", "3h"]
 
 
 def test_short_list_has_the_advice_and_timeline_of_each_job_and_no_other_advice(export, why):

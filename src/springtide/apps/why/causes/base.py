@@ -85,6 +85,31 @@ class Victims(msgspec.Struct, frozen=True, kw_only=True):
         return join_words(names)
 
 
+class Repair(msgspec.Struct, frozen=True, kw_only=True):
+    """With some broken `nodes`, `fitting` pods would fit.
+
+    If that is all of them, `state` is a clause on these nodes, and `remedy` mends them.
+    """
+
+    nodes: str
+    fitting: int
+    state: str = ""
+    remedy: str = ""
+
+
+class NodeOffer(msgspec.Struct, frozen=True, kw_only=True):
+    """The `added` nodes, by group, would start a job, but no autoscaler is known to add them.
+
+    The job has the verdict `without` them. `price` is a clause that follows a comma, or ''.
+    If the offer `is_refused`, there is an autoscaler, which has said that it adds no node.
+    """
+
+    added: Mapping[str, int]
+    without: Verdict = Verdict.WAITS_FOR_NODES
+    price: str = ""
+    is_refused: bool = False
+
+
 class NextAction(Enum):
     """What has to happen next, and so which steps of the timeline can speak against a cause."""
 
@@ -100,17 +125,23 @@ class NextAction(Enum):
 class Cause(msgspec.Struct, frozen=True, kw_only=True):
     """Why a job starts, waits or never starts. Whatever decides, the job may also have `victims`.
 
+    A cause that costs nothing to remove is named although new nodes would help, if nobody is known
+    to add them. It then has the `offer` of those nodes.
+
     Callers ask a cause for its properties, never for its class.
     """
 
     verdict: Verdict
     outlook: Outlook = Outlook.WAITING
     victims: Victims | None = None
+    offer: NodeOffer | None = None
     kind: ClassVar[str]
     """Its name in the report, which is public API."""
     next_action: ClassVar[NextAction] = NextAction.SCHEDULE
     is_prediction: ClassVar[bool] = False
     """It is worded as certain, and has no wording of its own for a doubt."""
+    is_circular: ClassVar[bool] = False
+    """The pods that hold its room wait in turn, which no explanation of a single pod shows."""
     is_deletion: ClassVar[bool] = False
     is_denial: ClassVar[bool] = False
     """The API server refuses one of the job's pods."""
@@ -140,6 +171,21 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
         return self.verdict in WAITING and not self.is_rollout
 
     @property
+    def is_left_waiting(self) -> bool:
+        """Return whether nothing is under way that gives the job what it lacks."""
+        return self.verdict in {*WAITING, Verdict.NEVER} or self.unaided_nodes is not None
+
+    @property
+    def unplaced_pods(self) -> int:
+        """Return how many of its pods would have no room even if nothing else ran."""
+        return 0
+
+    @property
+    def needed_repair(self) -> Repair | None:
+        """Return the repair of nodes with which the job would have room."""
+        return None
+
+    @property
     def lacks_own_room(self) -> bool:
         """Return whether only the job's own pods are in each other's way."""
         return False
@@ -151,7 +197,12 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def added_nodes(self) -> Mapping[str, int]:
-        return {}
+        return self.offer.added if self.offer else {}
+
+    @property
+    def unaided_nodes(self) -> NodeOffer | None:
+        """Return the new nodes that would start the job, if nobody is known to add them."""
+        return self.offer
 
     @property
     def knows_scale_up(self) -> bool:
@@ -225,6 +276,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     - `eviction` is a sentence on who took its place.
     - `share` is a sentence on how often the plan held, if one of its pods was left pending.
     - `wait` is its place in Kueue's queue, and `reused` are the nodes that moves would give it.
+    - `idle_pods` is a sentence on its scheduled pods, if they cannot work without the pending ones.
     - `wasted` are the devices that do no work, and on which it would start.
     """
 
@@ -251,6 +303,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     wait: Wait | None = None
     reused: tuple[ReusedNode, ...] = ()
     wasted: WastedDevices | None = None
+    idle_pods: str = ""
 
     @property
     def flavors(self) -> tuple[str, ...]:

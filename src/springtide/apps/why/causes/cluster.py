@@ -1,8 +1,10 @@
 """What the verdicts on all jobs of one report share."""
 
 from collections.abc import Sequence
+from functools import cached_property
 
 from springtide.apps.groups.node_requests import NodeRequests
+from springtide.apps.why.causes.deadlocks import Deadlocks
 from springtide.apps.why.causes.explainer import PodExplainer
 from springtide.apps.why.causes.holders import Holders
 from springtide.apps.why.causes.idle_cluster import IdleClusters
@@ -11,7 +13,9 @@ from springtide.apps.why.causes.job_status import JobStatuses
 from springtide.apps.why.selection.capacity import capacity_objects
 from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.apps.why.wording.advice import CHECKED_JOBS_MAX
+from springtide.apps.why.wording.demand import main_request
 from springtide.base.clock import Clock
+from springtide.base.resource_names import CPU
 from springtide.engine.gang_planning.target import ExistingNodes
 from springtide.model.admission import Admission
 from springtide.model.overlay import Overlay
@@ -57,7 +61,9 @@ class JobCluster:
         others = (pod for pod, _ in (*snapshot.blocked, *snapshot.denied))
         self.unscheduled = {pod.key: pod for pod in (*snapshot.pending, *others)}
         waiting = [self.kept(job) for job in self.jobs if self.unscheduled_among(job.pods)]
-        self.idle = IdleClusters(evaluation, waiting, clock)
+        self.idle = IdleClusters(evaluation, waiting, evaluation.decoded.groups, clock)
+        self.idle_at_present_size = IdleClusters(evaluation, waiting, (), clock)
+        self.deadlocks = Deadlocks(evaluation, self.node_requests, clock)
 
     def kept(self, job: SelectedJob) -> tuple[Pod, ...]:
         """Return the pods other than those that a partial admission leaves out."""
@@ -70,6 +76,19 @@ class JobCluster:
     def unscheduled_among(self, pods: Sequence[Pod]) -> tuple[Pod, ...]:
         """Return those without a node, as their queue has left them."""
         return tuple(self.unscheduled[pod.key] for pod in pods if pod.key in self.unscheduled)
+
+    def has_broken_nodes(self, pods: Sequence[Pod]) -> bool:
+        """Return whether any node is cordoned or not ready, or lacks devices that these pods want."""
+        dra = self.evaluation.decoded.device_objects
+        resources = {main_request(pod, dra)[0] for pod in pods} - {CPU}
+        return self._has_unavailable_nodes or any(
+            map(self.explainer.device_causes.faults, resources)
+        )
+
+    @cached_property
+    def _has_unavailable_nodes(self) -> bool:
+        nodes = self.evaluation.decoded.nodes
+        return any(node.is_unschedulable or not node.is_ready for node in nodes)
 
     def admissions(self, pods: Sequence[Pod]) -> list[Admission]:
         """Return the queues' decisions on these pods, each once."""

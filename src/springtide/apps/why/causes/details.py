@@ -15,6 +15,7 @@ from springtide.apps.why.causes.room import Growth, LacksRoom, LeftOut, NodesInU
 from springtide.apps.why.report import PodWhy, State
 from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.victims import describe_outlook
+from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.placement.demand import accelerator_demand
 from springtide.model.admission import Wait
 from springtide.model.gang import GANG_SCHEDULER
@@ -44,7 +45,7 @@ class CauseDetails:
         # A job that is not submitted yet, and gets its nodes by itself, needs no advice.
         is_submitted = bool(pod.created) or not self._cluster.owners.is_manifest(pod)
         searches = self._cluster.advises and is_submitted
-        if searches:
+        if searches or (self._cluster.advises and not cause.has_autoscaler):
             cause = self._with_price(cause)
         return replace(
             cause, is_submitted=is_submitted, alone=self._explain(pod, searches=searches)
@@ -74,6 +75,19 @@ class CauseDetails:
     def growth(self, left_out: LeftOut) -> Growth | None:
         """Return by how much a group's maximum must rise for the whole job."""
         return self._checker.growth(left_out) if self._checker else None
+
+    def with_limit_for_job(self, alone: PodWhy, left_out: LeftOut) -> PodWhy:
+        """Return a pod's explanation in which a higher maximum size is enough for its whole job."""
+        changes = []
+        for change in alone.changes:
+            if change.kind is not ChangeKind.RAISE_MAX_SIZE:
+                changes.append(change)
+            elif change.subject == left_out.closest and (growth := self.growth(left_out)):
+                after = int(change.before) + growth.needed - growth.allowed
+                changes.append(replace(change, text=growth.remedy, after=str(after)))
+            else:
+                changes.append(replace(change, text=f"for one pod, {change.text}"))
+        return replace(alone, changes=tuple(changes))
 
     def checked(self, alone: PodWhy, changed: Pod | None) -> PodWhy:
         """Say what the first change, which makes a `changed` pod, does for the whole job."""

@@ -4,7 +4,7 @@ That is far quicker than building the idle cluster, and is enough for most jobs 
 other nodes stay full, so it applies only to jobs that are no worse off when other pods end.
 """
 
-from collections.abc import Callable, Hashable, Sequence
+from collections.abc import Callable, Hashable, Iterable, Sequence
 from typing import Final
 
 import numpy as np
@@ -29,8 +29,12 @@ NODES_PER_POD: Final = 4
 
 
 class EmptiedNodes:
-    def __init__(self, evaluation: Evaluation) -> None:
+    """The nodes of the `held` pods are not emptied."""
+
+    def __init__(self, evaluation: Evaluation, held: Iterable[Pod] = ()) -> None:
         self._evaluation = evaluation
+        rows = evaluation.submitted.snapshot.ledger.rows
+        self._held_rows = [rows[pod.node_name] for pod in held if pod.node_name in rows]
         self._state = state = evaluation.submitted
         has_policies = uses_policies(evaluation.decoded, state)
         self._pending = {} if has_policies else {pod.uid: pod for pod in state.snapshot.pending}
@@ -100,6 +104,7 @@ class EmptiedNodes:
         """Return the rows that the pod selects and tolerates, and whose totals cover its requests."""
         ledger = self._state.snapshot.ledger
         is_suitable = ~self._state.tables.table(pod_class).permanent[: ledger.count]
+        is_suitable[self._held_rows] = False
         for name, amount in pod_class.amounts:
             if (index := ledger.resources.find(name)) is None:
                 continue

@@ -10,7 +10,7 @@ from springtide.apps.why.report import ChangeReport, PodWhy, State
 from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.compose import ClassExplanation, compose_explanation
 from springtide.apps.why.wording.demand import Demands
-from springtide.apps.why.wording.obstacle import find_obstacle
+from springtide.apps.why.wording.obstacle import find_obstacle, is_removable
 from springtide.apps.why.wording.pools import Pools
 from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.explain.device_results import confirmed_rows
@@ -22,6 +22,7 @@ from springtide.engine.explain.explanation import (
 )
 from springtide.engine.explain.moves import MoveSearch, device_resource
 from springtide.engine.placement.classes import PodClass
+from springtide.engine.scaleup.device_causes import DeviceCauses
 from springtide.engine.scaleup.failed_scheduling import (
     ExistingRows,
     FailedScheduling,
@@ -49,7 +50,10 @@ _NOT_FAILED: Final = FailedScheduling("")
 
 
 class PodExplainer:
-    """Explains pods, caching the result per pod class and state."""
+    """Explains pods, caching the result per pod class and state.
+
+    `is_autoscaled` says whether anybody is known to add nodes to a group.
+    """
 
     def __init__(
         self,
@@ -59,7 +63,9 @@ class PodExplainer:
         *,
         shows_all_nodes: bool,
         counts_other_nodes: bool = True,
+        is_autoscaled: Callable[[str], bool] = lambda _group: True,
     ) -> None:
+        self._is_autoscaled = is_autoscaled
         self._state = state
         self._decoded = decoded
         self._owners = PodOwners(decoded)
@@ -85,6 +91,10 @@ class PodExplainer:
         self._gangs = gangs
         self._cache: dict[tuple[PodClass, State, bool], ClassExplanation] = {}
         self._shared: dict[Hashable, ClassExplanation] = {}
+
+    @property
+    def device_causes(self) -> DeviceCauses:
+        return self._explain_input.device_causes
 
     def prepare(self, pods: Iterable[Pod]) -> None:
         """Do the work on new nodes once for the pods that will be explained."""
@@ -152,8 +162,11 @@ class PodExplainer:
         failed = self._failed_scheduling(selected.pod) if inputs.searches else _NOT_FAILED
         explanation = explain(selected.pod, inputs, failed.victims)
         state, obstacle = self._state, None
+        is_aided = self._gets_new_node(explanation)
         if not explanation.fits:
-            obstacle = find_obstacle(selected.pod, explanation, inputs, self._owners)
+            obstacle = find_obstacle(
+                selected.pod, explanation, inputs, self._owners, is_aided=is_aided
+            )
             # The dry runs have discarded the rejections that only exact placement finds.
             confirmed_rows(state.tables, explanation.pod_class)
         composed = compose_explanation(
@@ -171,7 +184,14 @@ class PodExplainer:
             obstacle=obstacle,
             shows_all_nodes=self._shows_all_nodes,
         )
+        if obstacle and not is_aided and is_removable(obstacle, composed.verdicts):
+            return composed.with_nodes_second()
         return self._with_awaited(composed)
+
+    def _gets_new_node(self, explanation: PodExplanation) -> bool:
+        """Return whether a node for the pod is on its way, or an autoscaler is known to add one."""
+        helpful = (item.group for item in explanation.groups if item.rejection is None)
+        return any(sized.upcoming or self._is_autoscaled(sized.group.name) for sized in helpful)
 
     def _with_awaited(self, composed: ClassExplanation) -> ClassExplanation:
         """Name the node on its way, if the first scale-up is to wait for it."""
@@ -227,9 +247,7 @@ class PodExplainer:
             return volume_advice(pod_class.info, storage, nodes) if nodes else ""
         return (
             volume_advice(pod_class.info, storage, snapshot.ledger.nodes)
-            or accelerator_remedy(
-                rejections, snapshot, self._explain_input.device_causes, pod_class.info.spec
-            )
+            or accelerator_remedy(rejections, snapshot, self.device_causes, pod_class.info.spec)
             or _missing_domain_remedy(pod_class, rejections)
         )
 

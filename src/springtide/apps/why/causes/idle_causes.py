@@ -8,6 +8,7 @@ import numpy as np
 from springtide.apps.why.causes.base import Cause
 from springtide.apps.why.causes.cluster import JobCluster, explainer_in
 from springtide.apps.why.causes.details import CauseDetails
+from springtide.apps.why.causes.idle_cluster import IdleClusters
 from springtide.apps.why.causes.job_plan import JobPlan
 from springtide.apps.why.causes.never import (
     AssignedNodes,
@@ -48,10 +49,14 @@ _SMALL_CARDS: Final = frozenset(
 
 
 def never_cause(
-    cluster: JobCluster, planned: JobPlan, details: CauseDetails, job: Sequence[Pod]
+    cluster: JobCluster,
+    idle_clusters: IdleClusters,
+    planned: JobPlan,
+    details: CauseDetails,
+    job: Sequence[Pod],
 ) -> Cause | None:
     """Return the cause for a job's pods, or None if they fit once other jobs have ended."""
-    idle = cluster.idle.plan(job)
+    idle = idle_clusters.plan(job)
     if idle is None:
         return None
     pending = [pod for pod in job if pod.key in cluster.unscheduled]
@@ -94,7 +99,7 @@ def _lack_of_room(
     selected = SelectedPod(pod=pod, state=State.WAITING)
     alone = explainer.explain(selected, searches=cluster.advises)
     # A broken node is the cause only if its repair starts the whole job.
-    repair = find_repair(cluster, idle, job, pod) if len(pending) > 1 else None
+    repair = find_repair(cluster, idle, job, pod) if len(job) > 1 else None
     if not alone.fits and all(change.kind is not ChangeKind.ADD_NODE for change in alone.changes):
         if repair and 0 < repair.fitting < len(pending):
             return TooLarge(
@@ -106,11 +111,14 @@ def _lack_of_room(
             )
         if alone.changes and cluster.advises:
             alone = details.checked(alone, explainer.changed_pod(pod, alone.changes[0]))
+        if count > 1:
+            alone = details.with_limit_for_job(alone, left_out)
         may_return = _may_publish_again(idle, pod)
         outlook = _outlook(
             alone.obstacle, obstacle, has_scheduled=len(pending) < len(job), may_return=may_return
         )
-        return PodFitsNowhere(outlook=outlook, unplaced=count, alone=alone)
+        whole = repair if repair and repair.state else None
+        return PodFitsNowhere(outlook=outlook, unplaced=count, alone=alone, repair=whole)
 
     # Each pod fits, but not all together.
     now = cluster.explainer.explain(selected, searches=False).obstacle

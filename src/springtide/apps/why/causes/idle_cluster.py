@@ -14,6 +14,7 @@ from springtide.engine.gang_planning.target import ExistingNodes, trial
 from springtide.engine.placement.demand import NPU_RESOURCE, accelerator_request
 from springtide.engine.scheduler.dra.pod_claims import claim_keys
 from springtide.model.node import Node
+from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.storage import WAIT_FOR_FIRST_CONSUMER, StorageObjects
@@ -32,10 +33,18 @@ class IdleClusters:
 
     Most jobs have room even in the cluster with all jobs, in which they only have less than alone.
     Independent jobs leave no trace in a cluster until they are placed, so they share a second one.
+    Only the given `groups` may add nodes.
     """
 
-    def __init__(self, evaluation: Evaluation, jobs: Sequence[Sequence[Pod]], clock: Clock) -> None:
+    def __init__(
+        self,
+        evaluation: Evaluation,
+        jobs: Sequence[Sequence[Pod]],
+        groups: Sequence[NodeGroup],
+        clock: Clock,
+    ) -> None:
         self._evaluation = evaluation
+        self._groups = groups
         self._jobs = list(jobs)
         self._clock = clock
 
@@ -53,25 +62,31 @@ class IdleClusters:
                 return None
         others = shared.uids.difference(pod.uid for pod in job)
         if others and (shared.policy_jobs or not is_independent):
-            return JobPlan(_IdleCluster(self._evaluation, [job]).evaluation, self._clock)
+            return JobPlan(
+                IdleCluster(self._evaluation, [job], self._groups).evaluation, self._clock
+            )
         return JobPlan(shared.evaluation, self._clock, without=others)
 
-    def plan_with(self, job: Sequence[Pod], nodes: Mapping[str, Node]) -> JobPlan:
+    def plan_with(
+        self, job: Sequence[Pod], nodes: Mapping[str, Node], groups: Sequence[NodeGroup]
+    ) -> JobPlan:
         """Return the plan for a job's pods if these nodes replaced those of their names."""
-        return JobPlan(_IdleCluster(self._evaluation, [job], nodes).evaluation, self._clock)
+        return JobPlan(IdleCluster(self._evaluation, [job], groups, nodes).evaluation, self._clock)
 
     @cached_property
     def _emptied(self) -> EmptiedNodes:
         return EmptiedNodes(self._evaluation)
 
     @cached_property
-    def _with_all(self) -> "_IdleCluster":
-        return _IdleCluster(self._evaluation, self._jobs)
+    def _with_all(self) -> "IdleCluster":
+        return IdleCluster(self._evaluation, self._jobs, self._groups)
 
     @cached_property
-    def _with_independent(self) -> "_IdleCluster":
+    def _with_independent(self) -> "IdleCluster":
         jobs = list(filter(self._is_independent, self._jobs))
-        return _IdleCluster(self._evaluation, jobs) if jobs != self._jobs else self._with_all
+        if jobs == self._jobs:
+            return self._with_all
+        return IdleCluster(self._evaluation, jobs, self._groups)
 
     def _is_independent(self, job: Sequence[Pod]) -> bool:
         """Return whether the pods hold no node, claim or quota, and need no other pod."""
@@ -100,17 +115,18 @@ class IdleClusters:
         return {pod.uid for pod in self._evaluation.decoded.manifests}
 
 
-class _IdleCluster:
+class IdleCluster:
     """The cluster with only some jobs, which their queues have admitted."""
 
     def __init__(
         self,
         busy: Evaluation,
         jobs: Sequence[Sequence[Pod]],
+        groups: Sequence[NodeGroup],
         nodes: Mapping[str, Node] | None = None,
     ) -> None:
         pods = [as_admitted(pod, busy) for job in jobs for pod in job]
-        decoded = _idle_input(busy.decoded, pods)
+        decoded = _idle_input(replace(busy.decoded, groups=tuple(groups)), pods)
         if nodes:
             decoded = replace(decoded, nodes=tuple(nodes.get(n.name, n) for n in decoded.nodes))
         state = build_cluster_state(decoded, policies=busy.policies)

@@ -103,7 +103,8 @@ class JobSteps:
         if cluster := self._awaited_cluster(job):
             text = f"waits for {cluster}, whose pods have room"
             found.append(Delay(kind=DelayKind.OWN_POD, key="Cluster", text=text))
-        if cause.awaits_own_pods and not (entry and entry.is_manifest):
+        awaits_own_pods = cause.awaits_own_pods or cause.unaided_nodes is not None
+        if awaits_own_pods and not (entry and entry.is_manifest):
             own = [pod for pod in self._pods(job) if pod.is_terminating]
             if steps.holder_among(own, pending):
                 found.append(steps.own_pods.stopping(self._pods(job)))
@@ -229,6 +230,8 @@ def _with_delay(job: SelectedJob, cause: Cause, delay: Delay) -> Observed:
     is_first = cause.verdict in STARTING or (delay.frees_room and cause.verdict in _GETS_ROOM)
     if is_first:
         verdict = Verdict.NEVER if delay.outlook is Outlook.NEVER else Verdict.WAITS_FOR_PODS
-        cause = OwnPods(verdict=verdict, text=delay.text, remedy=delay.remedy)
-        return Observed(cause, delay=delay, pod=delay.pod, failure=failure)
+        own = OwnPods(verdict=verdict, text=delay.text, remedy=delay.remedy)
+        return Observed(
+            own.beside(cause.unaided_nodes), delay=delay, pod=delay.pod, failure=failure
+        )
     return Observed(cause, delay=delay if failure else None, failure=failure, news=failure)

@@ -4,9 +4,14 @@ from abc import abstractmethod
 from collections.abc import Container, Iterator, Sequence
 from typing import ClassVar, Final
 
-import msgspec
-
-from springtide.apps.why.causes.base import Cause, Diagnosis, NextAction, Remedy, quoted_remedy
+from springtide.apps.why.causes.base import (
+    Cause,
+    Diagnosis,
+    NextAction,
+    Remedy,
+    Repair,
+    quoted_remedy,
+)
 from springtide.apps.why.causes.room import Growth, LeftOut
 from springtide.apps.why.report import Advice, ObstacleReport, PodWhy, Verdict
 from springtide.apps.why.wording.advice import pod_advice, sentence
@@ -27,6 +32,10 @@ class Never(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.NEVER
     outlook: Outlook = Outlook.NEVER
     unplaced: int
+
+    @property
+    def unplaced_pods(self) -> int:
+        return self.unplaced
 
     @abstractmethod
     def reason(self, job: Diagnosis, /) -> str: ...
@@ -57,9 +66,10 @@ class PodDenied(Never, frozen=True, kw_only=True):
 
 
 class PodFitsNowhere(Never, frozen=True, kw_only=True):
-    """`alone` explains the pod on idle nodes."""
+    """`alone` explains the pod on idle nodes. A `repair` is given if it starts the job."""
 
     alone: PodWhy
+    repair: Repair | None = None
     kind: ClassVar[str] = "PodFitsNowhere"
     needs_other_pool: ClassVar[bool] = True
 
@@ -67,6 +77,10 @@ class PodFitsNowhere(Never, frozen=True, kw_only=True):
     def lacks_own_room(self) -> bool:
         is_in_use = self.alone.obstacle and self.alone.obstacle.kind is ObstacleKind.IN_USE
         return bool(is_in_use) and self.outlook is not Outlook.NEVER
+
+    @property
+    def needed_repair(self) -> Repair | None:
+        return self.repair
 
     def explained_pod(self) -> PodWhy:
         return self.alone
@@ -166,18 +180,6 @@ class AssignedNodes(Never, frozen=True, kw_only=True):
         return (Remedy("FillNodes", text),)
 
 
-class Repair(msgspec.Struct, frozen=True, kw_only=True):
-    """With some broken `nodes`, `fitting` pods would fit.
-
-    If that is all of them, `state` is a clause on these nodes, and `remedy` mends them.
-    """
-
-    nodes: str
-    fitting: int
-    state: str = ""
-    remedy: str = ""
-
-
 class TooLarge(Never, frozen=True, kw_only=True):
     """The pods fit one by one, but only `fitting` of them together.
 
@@ -196,6 +198,10 @@ class TooLarge(Never, frozen=True, kw_only=True):
     @property
     def lacks_own_room(self) -> bool:
         return self.repair is None or bool(self.repair.state)
+
+    @property
+    def needed_repair(self) -> Repair | None:
+        return self.repair if self.repair and self.repair.state else None
 
     def evidence(self, _job: Diagnosis) -> tuple[str, ...]:
         return ("For now, not even one fits.", *self.busy.evidence[:1]) if self.busy else ()

@@ -8,13 +8,20 @@ from msgspec.structs import replace
 
 from springtide.apps.why.causes.arrivals import with_arrivals, with_own_pods
 from springtide.apps.why.causes.base import Cause, Victims
+from springtide.apps.why.causes.circular_waits import CircularWaits
 from springtide.apps.why.causes.cluster import JobCluster
 from springtide.apps.why.causes.details import CauseDetails
 from springtide.apps.why.causes.gang_forecast import describe_wait, gang_victims, way_out
 from springtide.apps.why.causes.idle_causes import never_cause
-from springtide.apps.why.causes.job_plan import JobPlan, JobPlanner
+from springtide.apps.why.causes.job_plan import JobPlan
 from springtide.apps.why.causes.quota import NamespaceQuota, Queue
-from springtide.apps.why.causes.room import NodesHeld, NodesInUse, ScaleUp, ScaleUpFailed
+from springtide.apps.why.causes.room import (
+    NodesHeld,
+    NodesInUse,
+    NodesUnusable,
+    ScaleUp,
+    ScaleUpFailed,
+)
 from springtide.apps.why.causes.starting import HasRoom, NodesStarting, Preemption
 from springtide.apps.why.causes.workload import (
     BufferNotReady,
@@ -22,11 +29,11 @@ from springtide.apps.why.causes.workload import (
     PodBlocked,
     PodNotEvaluated,
     RequestEnded,
-    Rollout,
 )
 from springtide.apps.why.report import WAITING, State, Verdict
 from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.apps.why.selection.pod_selection import SelectedPod
+from springtide.apps.why.wording.obstacle import describe_obstacle, is_removable
 from springtide.apps.why.wording.victims import by_workload, leaving_victims, scheduler_of
 from springtide.model.admission import Admission, AdmissionState, Wait
 from springtide.model.capacity_request import (
@@ -84,19 +91,25 @@ class JobCauses:
 
     def first(self) -> FoundCause:
         """Return the first cause that applies."""
-        found = _first(self._precedence())
+        found = _first(
+            [
+                # 1. The job's own state says all, so nothing is planned.
+                self._stopped,
+                self._ended_request,
+                self._scheduled,
+                # 2. What the job lacks is held by pods that wait for it, so waiting does not help.
+                self._circular_wait,
+                lambda: self._by_room,
+            ]
+        )
         if found.cause.verdict is Verdict.NEVER and not self.stopped:
             return found._replace(cause=with_own_pods(found.cause, self._cluster, self._job))
         return found
 
-    def _precedence(self) -> list[_Finder]:
-        return [
-            # 1. The job's own state says all, so nothing is planned.
-            self._stopped,
-            self._ended_request,
-            self._scheduled,
-            # 2. Whatever the new pods of a rollout lack, they would have it without the old ones.
-            self._rollout,
+    @cached_property
+    def _by_room(self) -> FoundCause:
+        """Return the cause if every other pod is taken to end some day."""
+        finders: list[_Finder] = [
             # 3. No room would help.
             self._pod_blocked,
             self._queue_refuses,
@@ -121,9 +134,10 @@ class JobCauses:
             self._namespace_quota,
             self._volume_is_provisioned,
             self._nodes_in_use,
-            # 6. Only new nodes are left.
+            # 6. Only new nodes are left, or a repair if nobody is known to add them.
             self._new_nodes,
         ]
+        return _first(finders)
 
     @cached_property
     def planned(self) -> JobPlan | None:
@@ -181,7 +195,13 @@ class JobCauses:
         # The gang scheduler holds nodes only for a job that has run or can run.
         if self.forecasts and any(pod.nominated_node for pod in self.pending):
             return None
-        return never_cause(self._cluster, self._plan, self._details, self.kept)
+        return never_cause(self._cluster, self._cluster.idle, self._plan, self._details, self.kept)
+
+    @cached_property
+    def _on_present_nodes(self) -> Cause | None:
+        """Return why the job would not fit without new nodes even if nothing else ran, if it would not."""
+        idle = self._cluster.idle_at_present_size
+        return never_cause(self._cluster, idle, self._plan, self._details, self.kept)
 
     @cached_property
     def _victims(self) -> Victims | None:
@@ -213,28 +233,15 @@ class JobCauses:
     def _scheduled(self) -> FoundCause | None:
         return None if self.pending else FoundCause(self._cluster.statuses.scheduled(self._job))
 
-    def _rollout(self) -> FoundCause | None:
-        job = self._job
-        if not self._evaluation.has_old_pods(job.label, job.pods):
+    def _circular_wait(self) -> FoundCause | None:
+        found = self._by_room
+        if not found.cause.is_left_waiting:
             return None
-        found = _first([finder for finder in self._precedence() if finder != self._rollout])
-        if found.cause.verdict not in {*WAITING, Verdict.NEVER}:
-            return found
-        old_pods, after = self._evaluation.without_old_pods(job.label, job.pods)
-        keys = {pod.key for pod in job.pods}
-        pods = [pod for pod in (*after.decoded.pods, *after.decoded.manifests) if pod.key in keys]
-        pending = [pod for pod in pods if not pod.node_name]
-        planned = JobPlanner(after, self._cluster.clock, None).plan_for(pending)
-        if planned.unplaced(pending) or any(map(after.blocker, pending)):
-            return found
-        cause = Rollout(
-            verdict=found.cause.verdict,
-            outlook=found.cause.outlook,
-            obstacle=found.cause.rollout_obstacle({pod.name for pod in job.pods if pod.created}),
-            old_pods=old_pods,
-            workload_kind=job.kind,
+        waits = CircularWaits(
+            self._cluster, self._job, self.pending, found.cause, lambda: self._on_present_nodes
         )
-        return FoundCause(cause, found.problems)
+        cause = waits.rollout() or waits.half_started() or waits.deadlock()
+        return FoundCause(cause, found.problems) if cause else None
 
     def _pod_blocked(self) -> FoundCause | None:
         for pod in self.pending:
@@ -422,9 +429,45 @@ class JobCauses:
             added=added,
             blocker=self._gang_blocker,
             has_autoscaler=all(autoscalers.is_shown(pods[0], group) for group in added),
+            is_refused=autoscalers.has_refused(pods[0]),
             coming=self._cluster.node_requests.uncounted(self.pending),
         )
-        return self._placed(self._details.scale_up(cause), problems)
+        cause = self._details.scale_up(cause)
+        instead = self._nodes_unusable(cause) or self._rest_of_group(cause)
+        return self._placed(instead or cause, problems)
+
+    def _rest_of_group(self, cause: ScaleUp) -> Cause | None:
+        """Nobody is known to add nodes for a half-started job, which has room once others have ended."""
+        offer = cause.unaided_nodes
+        if (
+            not (offer and self._cluster.deadlocks.groups_of(self.pending))
+            or self._on_present_nodes
+        ):
+            return None
+        return NodesInUse(verdict=Verdict.AFTER_SCALE_UP, offer=offer, alone=cause.alone)
+
+    def _nodes_unusable(self, cause: ScaleUp) -> Cause | None:
+        """Nobody is known to add nodes, and the present ones would do after a repair or a small change."""
+        offer, alone, nearest = cause.unaided_nodes, cause.alone, cause.nearest
+        if offer is None or alone is None or cause.blocker:
+            return None
+        obstacle = (
+            describe_obstacle(nearest) if nearest and is_removable(nearest, alone.verdicts) else ""
+        )
+        if not (obstacle or (self.kept[1:] and self._cluster.has_broken_nodes(self.pending))):
+            return None
+        never = self._on_present_nodes
+        if never:
+            offer = replace(offer, without=Verdict.NEVER)
+        if repair := never and never.needed_repair:
+            obstacle = f"it needs {repair.nodes}, which {repair.state}"
+            return self._details.with_pod(
+                NodesUnusable(obstacle=obstacle, repair=repair.remedy, offer=offer)
+            )
+        # What makes room for one pod is the cause only if the job's other pods lack nothing else.
+        if obstacle and (len(self.pending) == 1 or (never and never.explained_pod())):
+            return self._details.with_pod(NodesUnusable(obstacle=obstacle, offer=offer))
+        return None
 
     def _placed(self, cause: Cause, problems: Sequence[InputProblem] = ()) -> FoundCause:
         """Return the finding for a job whose pods the plan places, which the scheduler may not."""

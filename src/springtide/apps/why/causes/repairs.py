@@ -1,13 +1,13 @@
 """Finds what repairing the broken nodes would do for a whole job that never fits without them."""
 
 from collections.abc import Container, Iterable, Sequence
-from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.apps.why.causes.base import Repair
 from springtide.apps.why.causes.cluster import JobCluster
 from springtide.apps.why.causes.job_plan import JobPlan
-from springtide.apps.why.causes.never import Repair
+from springtide.apps.why.wording.obstacle import BROKEN
 from springtide.base.formatting import join_truncated
 from springtide.base.quantity import from_int
 from springtide.engine.explain.changes import ObstacleKind
@@ -21,8 +21,6 @@ from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 
-_BROKEN: Final = frozenset({ObstacleKind.DEVICE_FAULT, ObstacleKind.UNAVAILABLE})
-
 
 def find_repair(cluster: JobCluster, idle: JobPlan, job: Sequence[Pod], pod: Pod) -> Repair | None:
     """Return the effect of mending the nodes that would take one `pod`; None if there are none."""
@@ -34,7 +32,7 @@ def find_repair(cluster: JobCluster, idle: JobPlan, job: Sequence[Pod], pod: Pod
     amounts = dict(trial.class_of(pod).amounts)
     mended: dict[str, Node] = {}
     for item in rejected_rows(pod, trial, causes):
-        if item.kind not in _BROKEN or item.is_bystander:
+        if item.kind not in BROKEN or item.is_bystander:
             continue
         if item.kind is ObstacleKind.DEVICE_FAULT and not item.resources:
             return None  # Nothing shows which devices the node would register.
@@ -45,7 +43,7 @@ def find_repair(cluster: JobCluster, idle: JobPlan, job: Sequence[Pod], pod: Pod
         return None
 
     pending = [pod for pod in job if pod.key in cluster.unscheduled]
-    plan = cluster.idle.plan_with(job, mended)
+    plan = cluster.idle.plan_with(job, mended, idle.decoded.groups)
     unplaced = plan.unplaced(pending)
     if unplaced:
         fitting = plan.left_out(unplaced[0]).fitting(len(pending) - len(unplaced))

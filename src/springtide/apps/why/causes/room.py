@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from springtide.apps.plan.compose import format_added
 from springtide.apps.plan.gang_report import gang_report
-from springtide.apps.why.causes.base import Cause, Diagnosis, Remedy, quoted_remedy
+from springtide.apps.why.causes.base import Cause, Diagnosis, NodeOffer, Remedy, quoted_remedy
 from springtide.apps.why.report import Advice, ChangeReport, ObstacleReport, PodWhy, Verdict
 from springtide.apps.why.wording.advice import WAIT, pod_advice, repeats, sentence, wait_for_nodes
 from springtide.apps.why.wording.obstacle import describe_obstacle
@@ -30,6 +30,9 @@ _WITHOUT_NEW_NODES: Final = {
     ChangeKind.RESTORE_NODE,
     ChangeKind.MOVE_PODS,
 }
+_WAIT_OR_STOP: Final = Advice(
+    kind="Advice", text="Wait for other jobs to end, or stop it and submit it again as a gang."
+)
 
 
 class LeftOut(msgspec.Struct, frozen=True):
@@ -143,6 +146,7 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
     added: Mapping[str, int]
     is_submitted: bool = False
     has_autoscaler: bool = False
+    is_refused: bool = False
     coming: int = 0
     """How many nodes an autoscaler has requested for it, by its events alone."""
     hourly_price: float | None = None
@@ -153,6 +157,19 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
     @property
     def added_nodes(self) -> Mapping[str, int]:
         return self.added
+
+    @property
+    def unaided_nodes(self) -> NodeOffer | None:
+        if self.has_autoscaler and not self.is_refused:
+            return None
+        return NodeOffer(added=self.added, price=self._price, is_refused=self.is_refused)
+
+    @property
+    def _price(self) -> str:
+        if self.hourly_price is None:
+            return ""
+        amount = f"{format_price(self.hourly_price)} {self.currency}".rstrip()
+        return f", for {amount} per hour"
 
     def describe(self, job: Diagnosis) -> str:
         return f"starts after adding {format_added(self.added)}: {self.reason(job)}"
@@ -187,14 +204,36 @@ class ScaleUp(LacksRoom, frozen=True, kw_only=True):
         text = "scale up yourself (the input shows no autoscaler)"
         if self.has_autoscaler:
             text = f"{'' if job.stall else 'wait for the autoscaler, or '}scale up yourself"
-        if self.hourly_price is not None:
-            amount = f"{format_price(self.hourly_price)} {self.currency}".rstrip()
-            text += f", for {amount} per hour"
+        # An autoscaler acts by itself. Only a setting that shares the present devices should come first.
+        first = {ChangeKind.SHARE_DEVICES} if self.has_autoscaler else _WITHOUT_NEW_NODES
         advice = list(super().advice(job))
-        # A setting that shares the present devices costs nothing.
-        yield from (item for item in advice if item.kind == ChangeKind.SHARE_DEVICES)
-        yield Advice(kind=ChangeKind.ADD_NODE.value, text=sentence(text))
-        yield from (item for item in advice if item.kind != ChangeKind.SHARE_DEVICES)
+        yield from (item for item in advice if item.kind in first)
+        yield Advice(kind=ChangeKind.ADD_NODE.value, text=sentence(text + self._price))
+        yield from (item for item in advice if item.kind not in first)
+
+
+class NodesUnusable(LacksRoom, frozen=True, kw_only=True):
+    """The present nodes would have room but for an `obstacle`, which the clause `repair` may remove."""
+
+    verdict: Verdict = Verdict.AFTER_SCALE_UP
+    obstacle: str
+    repair: str = ""
+    kind: ClassVar[str] = "NodesUnusable"
+    is_prediction: ClassVar[bool] = True
+
+    def describe(self, _job: Diagnosis) -> str:
+        return f"cannot start on the present nodes: {self.obstacle}"
+
+    def reason(self, _job: Diagnosis) -> str:
+        return self.obstacle
+
+    def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
+        return (
+            (Remedy(ChangeKind.RESTORE_NODE.value, sentence(self.repair)),) if self.repair else ()
+        )
+
+    def changes(self, job: Diagnosis) -> list[ChangeReport]:
+        return [] if self.repair else super().changes(job)
 
 
 class ScaleUpFailed(LacksRoom, frozen=True, kw_only=True):
@@ -251,7 +290,8 @@ class NodesInUse(LacksRoom, frozen=True, kw_only=True):
     awaits_own_pods: ClassVar[bool] = True
 
     def describe(self, job: Diagnosis) -> str:
-        return f"waits for nodes: {self.reason(job)}"
+        state = "is half started, and " if job.idle_pods else ""
+        return f"{state}waits for nodes: {self.reason(job)}"
 
     def reason(self, job: Diagnosis) -> str:
         if self.blocker:
@@ -286,6 +326,8 @@ class NodesInUse(LacksRoom, frozen=True, kw_only=True):
 
     def advice(self, job: Diagnosis) -> Iterator[Advice]:
         advice = list(super().advice(job))
+        if self.offer:
+            advice = [_WAIT_OR_STOP, *(item for item in advice if item != WAIT)]
         if self.growth:
             # What is cheaper comes first, if it is enough for the whole job.
             cheaper = () if job.has_several_waiting or self.is_contested else _WITHOUT_NEW_NODES

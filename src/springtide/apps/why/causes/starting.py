@@ -4,8 +4,16 @@ from collections.abc import Mapping, Sequence
 from typing import ClassVar
 
 import msgspec
+from msgspec.structs import replace
 
-from springtide.apps.why.causes.base import Cause, Diagnosis, NextAction, Remedy, quoted_remedy
+from springtide.apps.why.causes.base import (
+    Cause,
+    Diagnosis,
+    NextAction,
+    NodeOffer,
+    Remedy,
+    quoted_remedy,
+)
 from springtide.apps.why.report import Verdict
 from springtide.base.formatting import pluralize
 from springtide.model.outlook import Outlook
@@ -86,6 +94,17 @@ class OwnPods(Cause, frozen=True, kw_only=True):
     remedy: str = ""
     kind: ClassVar[str] = "OwnPods"
     takes_news: ClassVar[bool] = False
+
+    def beside(self, offer: NodeOffer | None) -> "OwnPods":
+        """Return the cause of a job that would also start on new nodes, if there is such an `offer`."""
+        if offer is None:
+            return self
+        return replace(
+            self,
+            verdict=Verdict.AFTER_SCALE_UP,
+            remedy=self.remedy or "Wait for that pod.",
+            offer=replace(offer, without=self.verdict),
+        )
 
     def describe(self, _job: Diagnosis) -> str:
         return self.text

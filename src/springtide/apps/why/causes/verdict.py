@@ -10,6 +10,7 @@ from springtide.apps.plan.report import ReusedNode
 from springtide.apps.why.causes.base import Cause, Diagnosis, Victims
 from springtide.apps.why.causes.cluster import JobCluster, explainer_in
 from springtide.apps.why.causes.gang_forecast import describe_eviction
+from springtide.apps.why.causes.half_started import describe_idle_pods
 from springtide.apps.why.causes.job_plan import JobPlanner
 from springtide.apps.why.causes.job_steps import JobSteps
 from springtide.apps.why.causes.precedence import FoundCause, JobCauses, quoted_status
@@ -104,8 +105,17 @@ class JobEvaluator:
             capacity_object=causes.capacity_object,
             wants=cluster.explainer.demands.of(pending),
             doubt=doubt,
+            idle_pods=self._idle_pods(cause, pending),
         )
         return diagnosis, problems
+
+    def _idle_pods(self, cause: Cause, pending: Sequence[Pod]) -> str:
+        groups = self._cluster.deadlocks.groups_of(pending) if cause.is_left_waiting else ()
+        if not groups:
+            return ""
+        evaluation = self._evaluation
+        now_s = evaluation.steps.timelines.now_s
+        return describe_idle_pods(groups, evaluation.decoded.device_objects, now_s)
 
     def _warning(
         self, job: SelectedJob, cause: Cause, pending: Sequence[Pod]

@@ -205,6 +205,7 @@ class Rollout(Cause, frozen=True, kw_only=True):
     workload_kind: str
     is_prediction: ClassVar[bool] = True
     kind: ClassVar[str] = "Rollout"
+    is_circular: ClassVar[bool] = True
     is_rollout: ClassVar[bool] = True
     awaits_own_pods: ClassVar[bool] = True
 

@@ -259,6 +259,9 @@ def _jobs_of(pod: Pod) -> Iterator[tuple[str, str]]:
     if pod.owner:
         yield pod.owner.kind, pod.owner.name
         yield from implied_owners(pod.owner, pod.labels)
+        # The list of waiting jobs prints this name.
+        kind, _, name = workload_name(pod).split("/", 2)
+        yield kind, name
 
 
 def _not_modelled(decoded: DecodedInput, kind: str, namespace: str, name: str) -> str:

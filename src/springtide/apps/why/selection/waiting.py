@@ -1,13 +1,14 @@
 """Groups the unscheduled pods of a cluster into jobs, for the list of `why` and for the page."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Sequence
+from collections.abc import Container, Iterable, Sequence
 
 from msgspec.structs import replace
 
 from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.model.pod import Pod
 from springtide.state.pod_owners import workload_name
+from springtide.wire.documents import DecodedInput
 
 
 def unscheduled_jobs(pods: Iterable[Pod]) -> list[SelectedJob]:
@@ -32,6 +33,12 @@ def with_scheduled(jobs: Sequence[SelectedJob], pods: Iterable[Pod]) -> tuple[Se
         if is_active and pod.namespace in namespaces:
             scheduled[workload_name(pod)].append(pod)
     return tuple(replace(job, pods=(*scheduled[job.label], *job.pods)) for job in jobs)
+
+
+def whole_jobs(decoded: DecodedInput, labels: Container[str]) -> Sequence[SelectedJob]:
+    """Return those of these jobs that have unscheduled pods, with all their pods."""
+    unscheduled = unscheduled_jobs((*decoded.pods, *decoded.manifests))
+    return with_scheduled([job for job in unscheduled if job.label in labels], decoded.pods)
 
 
 def created(pods: Sequence[Pod]) -> str:

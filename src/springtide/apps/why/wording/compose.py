@@ -64,6 +64,14 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     """The pod after each change to it, by the text of the change."""
     awaited: str = ""
     """The node on its way that would take the pod, described."""
+    needs_new_node: bool = True
+    """False if its obstacle costs nothing to remove, and nobody is known to add a node."""
+
+    def with_nodes_second(self) -> "ClassExplanation":
+        """Put the first change to what is there before the new nodes."""
+        first = [item for item in self.changes if item.kind is not ChangeKind.ADD_NODE][:1]
+        changes = (*first, *(item for item in self.changes if item not in first))
+        return replace(self, changes=changes, needs_new_node=False)
 
     def entry_for(self, selected: SelectedPod, gang: GangPlaces | None, caveat: str = "") -> PodWhy:
         """Return the entry for one pod, with its gang if it has one, and the caveat if it fits."""
@@ -108,7 +116,8 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     def _headline(self, state: State, gang: GangPlaces | None) -> str:
         if self.obstacle:
             verdict = "fits no node"
-            if any(change.kind is ChangeKind.ADD_NODE for change in self.changes):
+            has_new_node = any(change.kind is ChangeKind.ADD_NODE for change in self.changes)
+            if has_new_node and self.needs_new_node:
                 verdict = f"waits for {self.awaited}" if self.awaited else "needs a new node"
             elif self.obstacle.kind is ObstacleKind.IN_USE:
                 verdict = "waits for nodes"

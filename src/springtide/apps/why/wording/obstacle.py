@@ -8,7 +8,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps.why.report import ObstacleReport
+from springtide.apps.why.report import NodesVerdict, ObstacleReport
 from springtide.apps.why.wording.advice import sentence
 from springtide.apps.why.wording.demand import format_quantity, round_amount
 from springtide.base.formatting import join_truncated, pluralize
@@ -48,6 +48,8 @@ from springtide.state.reporting.text import join_words, with_detail
 
 HOLDERS_MAX: Final = 2
 VALUES_MAX: Final = 4
+BROKEN: Final = frozenset({ObstacleKind.DEVICE_FAULT, ObstacleKind.UNAVAILABLE})
+_POD_RULES: Final = frozenset({"InterPodAffinity", "NodePorts", "PodTopologySpread"})
 _SET_ASIDE: Final = {
     ObstacleKind.CONFLICT: "taken by other pods",
     ObstacleKind.IN_USE: "full",
@@ -63,15 +65,24 @@ _SET_ASIDE: Final = {
 
 
 def find_obstacle(
-    pod: Pod, explanation: PodExplanation, inputs: ExplainInput, owners: PodOwners
+    pod: Pod,
+    explanation: PodExplanation,
+    inputs: ExplainInput,
+    owners: PodOwners,
+    *,
+    is_aided: bool,
 ) -> ObstacleReport:
-    """Return why a pod fits no node. If no node is of the right kind, new nodes count too."""
+    """Return why a pod fits no node. If no node is of the right kind, new nodes count too.
+
+    A pod that `is_aided` by an autoscaler needs no repair of another node.
+    """
     if rejection := explanation.pod_class.rejection:
         text = f"its request is invalid: {with_detail(rejection)}"
         return ObstacleReport(kind=ObstacleKind.INVALID, text=text)
     existing = _Obstacles(pod, inputs, explanation.trial, owners)
     if any(result.rejection is None for result in explanation.groups):
-        return existing.report(is_final=False)
+        report = existing.report(is_final=False)
+        return report if is_aided else existing.with_fault(report)
     limited = [
         (result.group.group.name, result.rejection)
         for result in explanation.groups
@@ -97,6 +108,16 @@ def describe_obstacle(obstacle: ObstacleReport) -> str:
         return obstacle.fault
     limit = f", and {obstacle.group} cannot grow: {obstacle.limit}" if obstacle.limit else ""
     return f"{obstacle.text}{limit}"
+
+
+def is_removable(obstacle: ObstacleReport, verdicts: Sequence[NodesVerdict]) -> bool:
+    """Return whether the present nodes would take a pod after a repair, or without one of its rules."""
+    if obstacle.kind is ObstacleKind.CONFLICT:
+        # Shared devices that are full count as a conflict too.
+        rules = {item.rule for item in verdicts if obstacle.node in item.nodes}
+        if not rules.isdisjoint(_POD_RULES):
+            return True
+    return bool(obstacle.fault) or obstacle.kind in BROKEN
 
 
 class _Obstacles:

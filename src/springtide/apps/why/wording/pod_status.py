@@ -5,7 +5,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps.why.report import OverdueStep, PodWhy, State
+from springtide.apps.why.report import JobWhy, OverdueStep, PodWhy, State, without_subject
 from springtide.apps.why.selection.pod_selection import SelectedPod
 from springtide.apps.why.wording.advice import sentence, wait_for_nodes
 from springtide.base.timestamps import format_timestamp
@@ -85,6 +85,13 @@ def with_hold(entry: PodWhy, hold: Admission) -> PodWhy:
         obstacle=None,
         remedy=hold.remedy,
     )
+
+
+def with_jobs_cause(entry: PodWhy, job: JobWhy) -> PodWhy:
+    """Return the entry of a pod that waits for a reason which only its whole job shows."""
+    text = f"It waits, because {job.job.replace('/', ' ', 1)} {without_subject(job.answer)}"
+    remedy = " ".join(item.text for item in job.advice)
+    return replace(entry, answer=text, chain=f"{text} {remedy}".rstrip(), remedy=remedy)
 
 
 def with_blocker(entry: PodWhy, gap: Gap | None) -> PodWhy:

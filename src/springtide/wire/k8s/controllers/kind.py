@@ -280,6 +280,8 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
     immutable: ClassVar[Words] = ()
     # The label in which the old and the new pods of a rollout differ.
     revision_label: ClassVar[str] = ""
+    # Each role has Deployments of its own instead, whose pods differ in their hashes.
+    rolls_each_role: ClassVar[bool] = False
     # The condition that is true during a rollout.
     updating_condition: ClassVar[str] = ""
     # Its operator writes `status.observedGeneration` for every new spec.

@@ -54,6 +54,10 @@ class InferenceService(WorkloadKind, frozen=True):
     snapshot_phrases: ClassVar[Words] = _FINAL_PHRASES
     is_service = True
     owns_indirectly = True
+    rolls_each_role = True
+    rollout_remedy = (
+        "Set the component's deploymentStrategy to Recreate. On Knative, delete the old revision."
+    )
 
     def resolve(self, root: Field, runtimes: Runtimes, caveats: list[Caveat]) -> Field:
         """Return the service with `replicas` and a `template` for each component."""

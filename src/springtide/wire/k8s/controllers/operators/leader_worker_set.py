@@ -46,7 +46,10 @@ class LeaderWorkerSet(WorkloadKind, frozen=True):
     revision_label = f"{_LWS}/template-revision-hash"
     updating_condition = "UpdateInProgress"
     reports_generation = True
-    rollout_remedy = "Raise maxUnavailable in its rolloutStrategy."
+    rollout_remedy = (
+        "Raise maxUnavailable in its rolloutStrategy. "
+        "Groups that the update adds must start first, so raise replicas only afterwards."
+    )
     has_kueue_integration = True
     is_queued_by_group = True
 
