@@ -298,8 +298,8 @@ def test_a_group_has_no_room_beside_a_complete_one(reports):
 def test_a_job_that_lacks_only_a_pod_without_devices_is_not_told_to_shrink(reports):
     jobs = [*training_job(name="a", Worker=["n0"], Master=[""]), *half("b", "n1")]
     worker, master, other = (jobs[index]["spec"]["containers"][0] for index in (1, 2, 4))
-    all_cpus = {"cpu": pool(1)[0]["status"]["allocatable"]["cpu"]}
-    worker["resources"]["requests"] = other["resources"]["requests"] = all_cpus
+    whole = {"cpu": pool(1)[0]["status"]["allocatable"]["cpu"], "nvidia.com/gpu": "8"}
+    worker["resources"]["requests"] = other["resources"]["requests"] = whole
     master["resources"] = {"requests": {"cpu": "1"}}
 
     _, verdict = ask(reports, [*pool(2), *jobs])
