@@ -62,7 +62,7 @@ _KINDS: Final = {
     "ScaleUpFailed": "a scale-up for them has failed",
     "TooLarge": "each is too large for the nodes that it may use",
     "Rollout": "the new pods of their rollouts need what the old ones hold",
-    "Deadlock": "half-started jobs hold their room, and cannot get their other pods scheduled",
+    "Deadlock": "their room is held by half-started jobs that cannot get their other pods scheduled",
     "HalfStarted": "each is half started, and its other pods have no room even without other jobs",
     "PodDenied": "admission denies their pods",
     "PodBlocked": "their pods wait for something other than room",

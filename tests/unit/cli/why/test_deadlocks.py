@@ -2,6 +2,7 @@
 
 import pytest
 
+from tests.support.builders import kueue, pools
 from tests.support.builders.device_holders import on_the_day
 from tests.support.builders.half_started import (
     child,
@@ -225,6 +226,46 @@ def test_a_node_that_is_coming_for_one_job_resolves_it_for_both(reports, is_fixe
     kinds = {ask(reports, cluster, f"pytorchjob/{name}")[1]["cause"]["kind"] for name in "ab"}
 
     assert kinds.isdisjoint({"Deadlock", "HalfStarted"})
+
+
+@pytest.mark.parametrize(("gpus", "kind"), [("16", "Deadlock"), ("32", "ScaleUp")])
+def test_karpenter_resolves_it_unless_its_pool_is_full(reports, gpus, kind):
+    members = nodes(2)
+    for node in members:
+        node["metadata"]["labels"] = {"karpenter.sh/nodepool": "gpu"}
+    node_pool = pools.node_pool(limits={"nvidia.com/gpu": gpus})
+
+    _, verdict = ask(reports, [*members, node_pool, *pair(since="11:59")])
+
+    assert verdict["cause"]["kind"] == kind
+
+
+@pytest.mark.parametrize(("since", "kind"), [("11:26", "NodesInUse"), ("11:25", "Deadlock")])
+def test_kueue_has_time_to_evict_one_of_the_jobs(reports, since, kind):
+    cluster = [*pool(2), *pair(since=since), kueue.flavor("f"), *kueue.queue("q", {"f": 32})]
+    for name in "ab":
+        workload = kueue.running(name, "q", "f", pods=2, gpus=8)
+        owner = {"apiVersion": "kubeflow.org/v1", "kind": "PyTorchJob", "name": name}
+        owner |= {"uid": f"PyTorchJob-{name}", "controller": True}
+        workload["metadata"] |= {"namespace": "default", "ownerReferences": [owner]}
+        cluster.append(workload)
+
+    assert ask(reports, cluster)[1]["cause"]["kind"] == kind
+
+
+def test_two_jobs_that_each_hold_half_of_a_quota_are_deadlocked(reports):
+    hard = {"requests.nvidia.com/gpu": "16"}
+    quota = {"apiVersion": "v1", "kind": "ResourceQuota", "spec": {"hard": hard}}
+    quota |= {
+        "metadata": {"name": "q", "namespace": "default"},
+        "status": {"hard": hard, "used": hard},
+    }
+    created = [item for item in pair() if "worker" not in item["metadata"]["name"]]
+
+    code, verdict = ask(reports, [*pool(4), quota, *created])
+
+    assert (code, verdict["cause"]["kind"]) == (1, "Deadlock")
+    assert advice(verdict)[0].startswith("Stop PyTorchJob default/b")
 
 
 def test_another_job_is_blocked_by_the_deadlock(reports):

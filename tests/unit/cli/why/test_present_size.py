@@ -1,5 +1,7 @@
 """If no autoscaler is known to add nodes, a cause that costs nothing to remove comes before them."""
 
+import json
+
 import pytest
 
 from tests.support.builders.applied import job, node, running, service, stored, template
@@ -118,6 +120,21 @@ def test_the_list_and_the_page_say_the_same(reports):
     assert lines[place + 1].strip().startswith(ROLLOUT)
     assert (row["cause"], row["summary"]) == ("Never starts", lines[place + 1].strip())
     assert rows["Job/default/other"]["cause"] == "Needs new nodes"
+
+
+def test_several_stuck_rollouts_each_get_their_cause(reports):
+    second = json.loads(json.dumps(rollout(["n1"])).replace('"w', '"x').replace("-w", "-x"))
+
+    _, report = reports.json("why", [*nodes(2), *rollout(), *second])
+
+    causes = {item["job"]: item["cause"]["kind"] for item in report["waiting"]["jobs"]}
+    assert causes == {"Deployment/default/w": "Rollout", "Deployment/default/x": "Rollout"}
+
+
+def test_a_rollout_is_not_blamed_if_an_older_job_would_take_its_room(reports):
+    cluster = [*nodes(1), *rollout(), *running(job(name="other"), [""])]
+
+    assert reports.job(cluster, "deploy/w")["cause"]["kind"] == "ScaleUp"
 
 
 def test_an_autoscaler_finishes_the_rollout(reports):

@@ -12,7 +12,6 @@ from msgspec.structs import replace
 from springtide.apps.why.causes.base import Cause
 from springtide.apps.why.causes.cluster import JobCluster
 from springtide.apps.why.causes.half_started import Deadlock, HalfStarted
-from springtide.apps.why.causes.job_plan import JobPlanner
 from springtide.apps.why.causes.starting import OwnPods
 from springtide.apps.why.causes.workload import Rollout
 from springtide.apps.why.report import Verdict
@@ -51,11 +50,11 @@ class CircularWaits:
         job, offer = self._job, self._offer
         if not self._evaluation.has_old_pods(job.label, job.pods):
             return None
-        old_pods, after = self._evaluation.without_old_pods(job.label, job.pods)
+        old_pods, after, planner = self._cluster.rollouts.of(job)
         keys = {pod.key for pod in job.pods}
         pods = [pod for pod in (*after.decoded.pods, *after.decoded.manifests) if pod.key in keys]
         pending = [pod for pod in pods if not pod.node_name]
-        planned = JobPlanner(after, self._cluster.clock, None).plan_for(pending)
+        planned = planner.plan_for(pending)
         if planned.unplaced(pending) or any(map(after.blocker, pending)):
             return None
         if offer and any(pod.key not in planned.now for pod in pending):

@@ -10,6 +10,7 @@ from springtide.apps.why.causes.holders import Holders
 from springtide.apps.why.causes.idle_cluster import IdleClusters
 from springtide.apps.why.causes.job_plan import JobPlanner
 from springtide.apps.why.causes.job_status import JobStatuses
+from springtide.apps.why.causes.rollout_trials import RolloutTrials
 from springtide.apps.why.selection.capacity import capacity_objects
 from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.apps.why.wording.advice import CHECKED_JOBS_MAX
@@ -63,6 +64,7 @@ class JobCluster:
         waiting = [self.kept(job) for job in self.jobs if self.unscheduled_among(job.pods)]
         self.idle = IdleClusters(evaluation, waiting, evaluation.decoded.groups, clock)
         self.idle_at_present_size = IdleClusters(evaluation, waiting, (), clock)
+        self.rollouts = RolloutTrials(evaluation, clock)
         self.deadlocks = Deadlocks(evaluation, self.node_requests, clock)
 
     def kept(self, job: SelectedJob) -> tuple[Pod, ...]:

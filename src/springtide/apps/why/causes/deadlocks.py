@@ -45,6 +45,7 @@ class Deadlocks:
         self._clock = clock
         self._emptied = cache(self._emptied_beside)
         self._idle = cache(self._idle_beside)
+        self._results: dict[tuple[frozenset[str], int, _Holders], bool] = {}
 
     def groups_of(self, pods: Iterable[Pod]) -> list[PartialGroup]:
         """Return the half-started groups that wait for any of these pods, the oldest first."""
@@ -148,6 +149,12 @@ class Deadlocks:
 
     def _starts(self, pods: Sequence[Pod], needed: int, holders: _Holders) -> bool:
         """Return False only if it is known that fewer than the `needed` pods get a node."""
+        key = frozenset(pod.uid for pod in pods), needed, holders
+        if key not in self._results:
+            self._results[key] = self._try(pods, needed, holders)
+        return self._results[key]
+
+    def _try(self, pods: Sequence[Pod], needed: int, holders: _Holders) -> bool:
         if self._emptied(holders).have_room(pods):
             return True
         idle = self._idle(holders)
