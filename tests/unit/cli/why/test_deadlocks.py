@@ -2,6 +2,7 @@
 
 import pytest
 
+from bench.dra_forms import Form, in_form
 from tests.support.builders import kueue, pools
 from tests.support.builders.device_holders import on_the_day
 from tests.support.builders.half_started import (
@@ -85,6 +86,15 @@ def test_two_jobs_that_each_hold_half_are_deadlocked(reports):
         "Raise maxSize of group g from 2 to 4.",
     ]
     assert advice(verdict)[2].startswith("Gang scheduling prevents this")
+
+
+def test_gpus_from_claims_give_the_same_advice(reports):
+    *members, limit = pool(2)
+
+    _, verdict = ask(reports, [*in_form([*members, *pair()], Form.CLAIMS), limit])
+
+    assert verdict["answer"].startswith(DEADLOCK)
+    assert advice(verdict)[0] == "Stop PyTorchJob default/b, or shrink this job to 8 GPUs."
 
 
 def test_a_deadlock_in_a_fixed_pool_fails_at_once(reports):

@@ -98,7 +98,10 @@ class CircularWaits:
         if placed >= group.needed:
             return None
         cause = HalfStarted(
-            own=self._own, lack=self._lack, fitting=(*group.bound, *group.waiting[:placed])
+            own=self._own,
+            lack=self._lack,
+            dra=self._evaluation.decoded.device_objects,
+            fitting=(*group.bound, *group.waiting[:placed]),
         )
         return self._with_verdict(cause, self._own)
 
@@ -113,7 +116,12 @@ class CircularWaits:
             return None
         to_stop = deadlocks.fewest_to_stop(self._pending, blockers) if self._cluster.advises else ()
         cause = Deadlock(
-            own=own, lack=self._lack, blockers=blockers, is_mutual=is_mutual, to_stop=to_stop
+            own=own,
+            lack=self._lack,
+            dra=self._evaluation.decoded.device_objects,
+            blockers=blockers,
+            is_mutual=is_mutual,
+            to_stop=to_stop,
         )
         return self._with_verdict(cause, [*own, *blockers])
 

@@ -38,6 +38,7 @@ class HalfStartedCause(Cause, frozen=True, kw_only=True):
     outlook: Outlook = Outlook.BLOCKED
     own: Sequence[PartialGroup]
     lack: Cause
+    dra: DraObjects
     is_prediction: ClassVar[bool] = True
     is_circular: ClassVar[bool] = True
 
@@ -53,6 +54,14 @@ class HalfStartedCause(Cause, frozen=True, kw_only=True):
             yield next((item for item in self.lack.advice(job) if item.kind in _MORE_ROOM), _NODES)
         if self.own and not any(pod.gang_links for pod in self.own[0].waiting):
             yield _GANGS
+
+    def or_shrink(self, fitting: Sequence[Pod], job: Diagnosis) -> str:
+        """Return the end of a sentence with the size that fits, unless the job lacks only CPUs."""
+        if self.own[0].name:
+            return ", or lower its replicas"
+        devices = format_devices(fitting, self.dra)
+        lacks_devices = any(item.resource != CPU for item in job.wants)
+        return f", or shrink this job to {devices}" if devices and lacks_devices else ""
 
 
 class Deadlock(HalfStartedCause, frozen=True, kw_only=True):
@@ -92,7 +101,7 @@ class Deadlock(HalfStartedCause, frozen=True, kw_only=True):
             f"Stop {_names(self.to_stop, job.job)}" if self.to_stop else "Stop some of those jobs"
         )
         if self.own:
-            text += _or_shrink(self.own[0], self.own[0].bound, job)
+            text += self.or_shrink(self.own[0].bound, job)
         return (Remedy("StopJobs", f"{text}."),)
 
     def _is_within(self, job: Diagnosis) -> bool:
@@ -118,7 +127,7 @@ class HalfStarted(HalfStartedCause, frozen=True, kw_only=True):
     def remedies(self, job: Diagnosis) -> Sequence[Remedy]:
         if self.own[0].name:
             return (_FEWER_GROUPS,)
-        return (Remedy("FewerPods", f"Stop it{_or_shrink(self.own[0], self.fitting, job)}."),)
+        return (Remedy("FewerPods", f"Stop it{self.or_shrink(self.fitting, job)}."),)
 
 
 def describe_idle_pods(groups: Sequence[PartialGroup], dra: DraObjects, now_s: float) -> str:
@@ -129,15 +138,6 @@ def describe_idle_pods(groups: Sequence[PartialGroup], dra: DraObjects, now_s: f
     since_s = max(group.since_s for group in groups)
     age = f" for {format_age(now_s - since_s)}" if 0 < since_s <= now_s - 60 else ""
     return f"This job has held {devices}{age}, and does no work there without its other pods."
-
-
-def _or_shrink(group: PartialGroup, pods: Sequence[Pod], job: Diagnosis) -> str:
-    """Return the end of a sentence with the size that fits, unless the job lacks a pod of another role."""
-    if group.name:
-        return ", or lower its replicas"
-    devices = format_devices(pods, None)
-    lacks_devices = any(item.resource != CPU for item in job.wants)
-    return f", or shrink this job to {devices}" if devices and lacks_devices else ""
 
 
 def _names(groups: Sequence[PartialGroup], job: str) -> str:
