@@ -1,7 +1,7 @@
 # Run `make` to list the targets. Each installs its own prerequisites.
-# Requires Python 3.11 to 3.14. Works offline once set up.
+# Requires Python 3.14. Works offline once set up.
 
-PYTHON ?= python3
+PYTHON ?= python3.14
 VENV ?= .venv
 ARGS ?=
 JOBS ?= auto
@@ -26,14 +26,6 @@ PYTEST := $(BIN)/python -m pytest
 COMPILE := $(BIN)/uv pip compile --universal --generate-hashes --no-annotate \
 	--custom-compile-command "make lock" --quiet
 
-# Recreate the environment if PYTHON selects a different version.
-ifneq ($(filter environment command,$(firstword $(origin PYTHON))),)
-version_of = $(shell $(1) -c 'import sys; print("%d.%d" % sys.version_info[:2])' 2>/dev/null)
-ifneq ($(filter-out $(call version_of,$(BIN)/python),$(call version_of,$(PYTHON))),)
-$(shell rm -f $(LOCKED))
-endif
-endif
-
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
 
@@ -42,13 +34,13 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / { printf "make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: setup
-setup: $(DEV_INSTALLED) $(INSTALLED) ## Create .venv with the development tools (PYTHON=python3.12 selects the interpreter)
+setup: $(DEV_INSTALLED) $(INSTALLED) ## Create .venv with the development tools (PYTHON=PATH selects the interpreter)
 
-$(LOCKED): requirements/run.txt requirements/build.txt
+$(LOCKED): .python-version requirements/run.txt requirements/build.txt
 	@rm -f $(LOCKED) $(INSTALLED)
-	@$(PYTHON) -c 'import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 14))' || { \
-		echo "Python 3.11 to 3.14 is required, and $(PYTHON) is another version. Select one, as in" \
-			"'make setup PYTHON=python3.12'." >&2; exit 1; }
+	@$(PYTHON) -c 'import sys; sys.exit(sys.version_info[:2] != (3, 14))' || { \
+		echo "Python 3.14 is required, and $(PYTHON) is missing or another version. Install it, as with" \
+			"'uv python install 3.14', or select one with 'make setup PYTHON=PATH'." >&2; exit 1; }
 	$(PYTHON) -m venv --clear $(VENV)
 	$(PIP_INSTALL) --require-hashes -r requirements/run.txt -r requirements/build.txt
 	@touch $@

@@ -18,7 +18,7 @@ jobs:
     runs-on: ubuntu-24.04
     # With an empty cache, half of this goes to Go builds.
     timeout-minutes: 50
-    container: golang:1.26-bookworm
+    container: golang:1.27-bookworm
     steps:
       - run: apt-get update -qq && apt-get install -qq --yes python3-venv
       - uses: actions/checkout@v5

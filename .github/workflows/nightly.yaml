@@ -22,7 +22,7 @@ jobs:
     timeout-minutes: 300
     # The kubelet's tests need Debian's packages, root and namespaces of their own.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --privileged
     steps:
       - run: apt-get update -qq && apt-get install -qq --yes python3-venv bzip2 buildah debootstrap

@@ -1,4 +1,4 @@
-FROM golang:1 AS build
+FROM golang:1.27 AS build
 WORKDIR /source
 COPY go.mod *.go ./
 RUN CGO_ENABLED=0 go build -o /room-server .

@@ -103,7 +103,7 @@ def module_dir(name: str) -> Path:
 
 
 def go(name: str, *arguments: str) -> str:
-    program = shutil.which("go") or sys.exit("'go' not found: install Go 1.26 or newer.")
+    program = shutil.which("go") or sys.exit("'go' not found: install Go 1.27 or newer.")
     command = [program, *arguments]
     return subprocess.check_output(command, cwd=module_dir(name), env=environment(), text=True)
 

@@ -31,7 +31,7 @@ VERSION: Final = {
     "gitTreeState": "clean",
 }
 NO_GO: Final = (
-    "Cannot build the test control plane, 'go' not found: install Go 1.26 or newer,"
+    "Cannot build the test control plane, 'go' not found: install Go 1.27 or newer,"
     f" or name a folder with {', '.join(PROGRAMS)} in {VARIABLE}."
 )
 NO_BUILD: Final = (

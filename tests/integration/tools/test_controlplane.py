@@ -65,7 +65,7 @@ def test_missing_go_gets_an_install_hint(tmp_path: Path) -> None:
     run = subprocess.run([sys.executable, BUILD], env=environ, capture_output=True, check=False)
 
     assert run.returncode == 1
-    assert b"install Go 1.26 or newer" in run.stderr
+    assert b"install Go 1.27 or newer" in run.stderr
     assert VARIABLE.encode() in run.stderr
 
 

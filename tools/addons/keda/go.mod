@@ -1,6 +1,6 @@
 module springtide/keda
 
-go 1.26.6
+go 1.27.0
 
 tool (
 	github.com/kedacore/keda/v2/cmd/adapter

@@ -1,6 +1,6 @@
 module springtide/kueue
 
-go 1.26.6
+go 1.27.0
 
 tool sigs.k8s.io/kueue/cmd/kueue
 

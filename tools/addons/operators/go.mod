@@ -1,6 +1,6 @@
 module springtide/operators
 
-go 1.26.6
+go 1.27.0
 
 tool (
 	github.com/ray-project/kuberay/ray-operator
