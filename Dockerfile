@@ -1,5 +1,5 @@
-# Any glibc image whose python3 is 3.11 to 3.14 and has the venv module.
-ARG BASE=python:3.13-slim
+# Any glibc image whose python3 is 3.14 and has the venv module.
+ARG BASE=python:3.14-slim
 
 FROM ${BASE} AS build
 ARG PIP_INDEX_URL

@@ -1,6 +1,6 @@
 """The peak memory of the chart's containers in a cluster of 1,000 nodes.
 
-Helm starts the containers from the image, with Python 3.13, on a real kubelet. The cluster is the
+Helm starts the containers from the image on a real kubelet. The cluster is the
 production-like one of `realistic` at the daily peak, with about 17,000 pods, but without its custom
 resources. The autoscaler's provider is `placeholder`. Nothing calls the simulation service, the
 adapter or the guard, and no pod names the gang scheduler.

@@ -29,7 +29,7 @@ from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from pathlib import Path
 from statistics import median
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bench import realistic_cluster
 from bench.baseline import executables
@@ -43,7 +43,6 @@ from bench.subprocesses import run_command
 NODES, SMALL_NODES = sized((1000, 100), tiny=(20, 20))
 SEEDS, REPEAT = (11,), 1
 GROUP = "eks.amazonaws.com/nodegroup"
-ResultT = TypeVar("ResultT")
 
 
 class Run(NamedTuple):
@@ -156,7 +155,7 @@ def _load_s(dump: Path) -> float:
     return run_command([sys.executable, "-c", LOAD, str(dump), ""]).cpu_s
 
 
-def _in_new_process(call: Callable[..., ResultT], *arguments: object) -> ResultT:
+def _in_new_process[ResultT](call: Callable[..., ResultT], *arguments: object) -> ResultT:
     with ProcessPoolExecutor(1, multiprocessing.get_context("spawn")) as pool:
         return pool.submit(call, *arguments).result()
 

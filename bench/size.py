@@ -5,14 +5,12 @@ mean nothing.
 """
 
 import os
-from typing import Final, TypeVar
+from typing import Final
 
 VARIABLE: Final = "SPRINGTIDE_BENCH_TINY"
 """Selects the tiny size. An environment variable reaches a benchmark's subprocesses too."""
 
-SizeT = TypeVar("SizeT")
 
-
-def sized(real: SizeT, *, tiny: SizeT) -> SizeT:
+def sized[SizeT](real: SizeT, *, tiny: SizeT) -> SizeT:
     """Return `tiny` if the environment selects the tiny size, and otherwise `real`."""
     return tiny if os.environ.get(VARIABLE) else real

@@ -1,6 +1,6 @@
 """Build the Dockerfile for the tests, without a registry, and print the path of the archive.
 
-The base is Debian 13 with its Python 3.13, from debootstrap. It and the layers stay in the user's
+The base is Debian 14 with its Python 3.14, from debootstrap. It and the layers stay in the user's
 cache. DEBIAN_MIRROR and PIP_INDEX_URL select mirrors.
 """
 
@@ -18,7 +18,7 @@ from tools import kubelet
 from tools.controlplane.build import build_lock
 
 ROOT: Final = Path(__file__).resolve().parent.parent
-SUITE: Final = "trixie"
+SUITE: Final = "forky"
 BASE: Final = f"localhost/debian-python:{SUITE}"
 REPOSITORY: Final = "localhost/springtide"
 TAG: Final = "test"

@@ -20,26 +20,25 @@ jobs:
     timeout-minutes: 50
     container: golang:1.27-bookworm
     steps:
-      - run: apt-get update -qq && apt-get install -qq --yes python3-venv
+      - run: apt-get update -qq && apt-get install -qq --yes bzip2
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        id: python
+        with:
+          init-shell: none
+          environment-name: python
+          create-args: python=3.14
+      - run: echo "$PYTHON_PREFIX/bin" >> "$GITHUB_PATH"
+        env:
+          PYTHON_PREFIX: ${{ steps.python.outputs.environment-path }}
       - uses: actions/cache@v4
         with:
           path: ~/.cache/springtide
           key: smoke-programs-${{ hashFiles('tools/**/go.sum', 'tools/kubectl.py') }}
       - run: .ci/run
-
-  newest-python:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 30
-    steps:
-      - uses: actions/checkout@v5
-      - uses: actions/setup-python@v6
-        with:
-          python-version: "3.14"
-      - run: make test
 
   nightly:
     if: github.ref_type == 'tag'
@@ -58,7 +57,7 @@ jobs:
       - uses: actions/checkout@v5
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       - run: make dist image IMAGE=springtide:ci
       - run: docker run --rm springtide:ci demo
       - run: docker save springtide:ci | gzip > dist/springtide-image.tar.gz
@@ -68,7 +67,7 @@ jobs:
           path: dist
 
   publish:
-    needs: [build, newest-python]
+    needs: build
     if: github.ref_type == 'tag'
     runs-on: ubuntu-24.04
     # The arm64 image is built under emulation.
@@ -85,7 +84,7 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-python@v6
         with:
-          python-version: "3.13"
+          python-version-file: .python-version
       # The tools are installed before a step gets the token.
       - run: make check-tag emulator kubectl
       - run: make login publish

@@ -25,14 +25,20 @@ jobs:
       image: golang:1.27-bookworm
       options: --privileged
     steps:
-      - run: apt-get update -qq && apt-get install -qq --yes python3-venv bzip2 buildah debootstrap
+      - run: apt-get update -qq && apt-get install -qq --yes bzip2 buildah debootstrap
       - uses: actions/checkout@v5
         with:
           fetch-depth: 0
       - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - uses: mamba-org/setup-micromamba@v2
+        id: python
         with:
           init-shell: none
+          environment-name: python
+          create-args: python=3.14
+      - run: echo "$PYTHON_PREFIX/bin" >> "$GITHUB_PATH"
+        env:
+          PYTHON_PREFIX: ${{ steps.python.outputs.environment-path }}
       - uses: actions/cache@v4
         with:
           path: ~/.cache/springtide

@@ -16,7 +16,7 @@ import sys
 from collections.abc import Callable
 from contextlib import AsyncExitStack
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import aiohttp
 import msgspec
@@ -53,7 +53,6 @@ from springtide.replicas.store.etcd import EtcdConfig, EtcdStore, EtcdTiming
 
 HOST: Final = "127.0.0.1"
 PACE: Final = EtcdTiming(member_ttl_s=MEMBER_TTL_S, confirm_s=2.0)
-T = TypeVar("T", bound=msgspec.Struct)
 _CODES: Final[dict[type, int]] = {RoomResponse: 200, NotFound: 404, RetryLater: 503}
 
 
@@ -129,7 +128,7 @@ class MemberServer:
         return web.Response()
 
 
-async def _read(request: web.Request, kind: type[T], **fields: str) -> T:
+async def _read[T: msgspec.Struct](request: web.Request, kind: type[T], **fields: str) -> T:
     """Decode a user request, or respond with 400 and the validation error."""
     try:
         body = msgspec.json.decode(await request.read() or b"{}", type=dict[str, object])

@@ -92,7 +92,7 @@ class ProcessManager:
             async with asyncio.timeout(POLL_TIMEOUT_S):
                 async with self._session.get(f"http://{process.address}/state") as response:
                     process.state = msgspec.json.decode(await response.read(), type=MemberState)
-        except (aiohttp.ClientError, OSError, TimeoutError, msgspec.MsgspecError):
+        except aiohttp.ClientError, OSError, TimeoutError, msgspec.MsgspecError:
             process.state = None
 
     # -- Hosts

@@ -1,7 +1,5 @@
 """Entry points for `springtide`, `kubectl springtide` and `python -m springtide`."""
 
-from __future__ import annotations
-
 import gc
 import os
 import sys

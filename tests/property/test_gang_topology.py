@@ -86,7 +86,7 @@ def reschedule(kind, seed):
     assert (nodes is None) == (most < 0), seed
     if nodes is None:
         return 0, 0
-    return sum(map(str.__eq__, nodes, previous)) - len(running), most - len(running)
+    return sum(map(str.__eq__, nodes, previous, strict=False)) - len(running), most - len(running)
 
 
 @pytest.mark.sampled

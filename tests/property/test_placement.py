@@ -121,7 +121,7 @@ RejectionCounts = dict[str, int]
 
 
 def decide(
-    cluster: "SeededCluster", tables: ClassTables, pending: Pod
+    cluster: SeededCluster, tables: ClassTables, pending: Pod
 ) -> Placement | RejectionCounts:
     """Return the best placement, or why every node rejects the pod."""
     pod_class = cluster.classify(pending)

@@ -79,7 +79,7 @@ def test_any_review_is_parsed_or_rejected_as_malformed(request: Any) -> None:
 
     try:
         parsed = read_scale_review(json.dumps(document).encode())
-    except (MalformedReviewError, MalformedObjectError):
+    except MalformedReviewError, MalformedObjectError:
         return
 
     assert parsed.review.uid

@@ -1,4 +1,4 @@
-"""Python 3.14 evaluates annotations lazily, when a field may already shadow a name in them."""
+"""Python evaluates annotations lazily, when a field may already shadow a name in them."""
 
 import ast
 from pathlib import Path

@@ -14,8 +14,8 @@ PACKAGE = f"{Path(springtide.__file__).parent}/"
 BUSIEST_MAX = 12
 POLL_S = 0.2
 """The CPU time between two comparisons with the number of calls at which a case is stopped."""
-VERSION_DEPENDENT = frozenset({"<listcomp>", "<dictcomp>", "<setcomp>", "__annotate__"})
-"""Python 3.12 inlines comprehensions, and 3.14 turns annotations into functions."""
+ANNOTATIONS = "__annotate__"
+"""Python evaluates annotations in functions of this name, which do none of the work."""
 
 
 class Measurement(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,10 +49,10 @@ class CallCounter:
         calls = Counter[str]()
         for entry in self._profile.getstats():
             code = entry.code
-            # From Python 3.12 on, some built-in functions are listed too, by their names.
+            # Some built-in functions are listed too, by their names.
             if isinstance(code, str):
                 continue
-            if code.co_filename.startswith(PACKAGE) and code.co_name not in VERSION_DEPENDENT:
+            if code.co_filename.startswith(PACKAGE) and code.co_name != ANNOTATIONS:
                 path = code.co_filename.removeprefix(PACKAGE)
                 calls[f"{path}:{code.co_firstlineno} {code.co_qualname}"] += entry.callcount
         return Measurement(calls=calls.total(), busiest=calls.most_common(BUSIEST_MAX))

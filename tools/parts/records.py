@@ -41,5 +41,5 @@ def read_pass(path: Path) -> Pass | None:
     """A record that cannot be read only costs a run."""
     try:
         return msgspec.json.decode(path.read_bytes(), type=Pass)
-    except (FileNotFoundError, msgspec.DecodeError):
+    except FileNotFoundError, msgspec.DecodeError:
         return None

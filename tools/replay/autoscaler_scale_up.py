@@ -104,7 +104,7 @@ def _balances_all_or_nothing(recorded: Case, inputs: Case) -> bool:
     )
 
 
-def _differences(recorded: Case, case: "_ScaleUpCase") -> list[str]:
+def _differences(recorded: Case, case: _ScaleUpCase) -> list[str]:
     actual = case.to_recorded(decide(case.scale_up_input(), case.expanders()))
     return [
         f"{name}: recorded {_brief(recorded.get(name))}, ours {_brief(value)}"

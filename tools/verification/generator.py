@@ -24,7 +24,7 @@ def generate(seed: int, index: int) -> tuple[Cluster, list[Case]]:
     return cluster, populate(rng, cluster, WorkloadGenerator(rng, cluster))
 
 
-def populate(rng: Random, cluster: Cluster, workloads: "WorkloadGenerator") -> list[Case]:
+def populate(rng: Random, cluster: Cluster, workloads: WorkloadGenerator) -> list[Case]:
     """Give a cluster its running workloads, and return the cases about it."""
     for _ in range(rng.randint(2, 2 + len(cluster.nodes()))):
         kind = "Pod" if with_probability(rng, 0.08) else rng.choice(CONTROLLERS)

@@ -39,7 +39,7 @@ def table(results: Results) -> str:
         shares = [f"{answers[is_yes] / len(selected):.0%}" for is_yes in (True, False)]
         rows.append([command, str(len(selected)), *shares, *(str(verdicts[v]) for v in columns)])
     widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
-    lines = ["  ".join(map(str.ljust, row, widths)).rstrip() for row in rows]
+    lines = ["  ".join(map(str.ljust, row, widths, strict=False)).rstrip() for row in rows]
     doubted, starting = _doubts(results)
     if starting:
         lines += ["", f"Doubted: {doubted} of the {starting} jobs that start in every try."]

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from tools.verification import device_claims
 from tools.verification.api import (
@@ -24,8 +24,6 @@ from tools.verification.features import new_container
 from tools.verification.node_agents import NodeAgents, is_ready, owner_kind
 from tools.verification.scenario import Cluster, Pool, Workload, workload_name
 from tools.verification.steering import PAUSE_POD, Chooser, Steering, seeded, unsteered
-
-T = TypeVar("T")
 
 WAIT_TIMEOUT_S = 45
 QUIET_PASSES = 2
@@ -335,7 +333,7 @@ class Testbed:
                 self.client.delete(volume)
         self._wait("released volumes", lambda: not released())
 
-    def _wait(self, what: str, condition: Callable[[], T | None]) -> T:
+    def _wait[T](self, what: str, condition: Callable[[], T | None]) -> T:
         """Run the node agents until a condition has a true value, and return that."""
         deadline = time.monotonic() + WAIT_TIMEOUT_S
         self._cache.refresh(0)

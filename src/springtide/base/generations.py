@@ -1,13 +1,12 @@
 """A cache for computations that are repeated over mostly unchanged input."""
 
 from collections.abc import Callable, Hashable
-from typing import Generic, TypeVar, TypeVarTuple
+from typing import TypeVarTuple
 
-T = TypeVar("T")
 ArgumentsT = TypeVarTuple("ArgumentsT")
 
 
-class GenerationCache(Generic[T]):
+class GenerationCache[T]:
     """Keeps the results of the last pass. Arguments are compared, so they need not be hashable."""
 
     def __init__(self) -> None:

@@ -13,7 +13,7 @@ class _LazyPattern:
         return value
 
 
-def lazy_pattern(pattern: AnyStr, flags: int = 0) -> re.Pattern[AnyStr]:
+def lazy_pattern[AnyStr: (bytes, str)](pattern: AnyStr, flags: int = 0) -> re.Pattern[AnyStr]:
     """Like `re.compile`, for a pattern that most commands load and few runs use.
 
     Call its methods: the functions of `re` do not accept it.

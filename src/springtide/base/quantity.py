@@ -103,7 +103,7 @@ class Quantity(Struct, frozen=True, kw_only=True, gc=False):
     def __str__(self) -> str:
         return self.canonical()
 
-    def add(self, other: "Quantity") -> "Quantity":
+    def add(self, other: Quantity) -> Quantity:
         """Return the exact sum, in this quantity's format unless this one is zero."""
         return Quantity(
             nano=self.nano + other.nano,
@@ -111,7 +111,7 @@ class Quantity(Struct, frozen=True, kw_only=True, gc=False):
             scale=_scale_of_sum(self, other, nano=other.nano),
         )
 
-    def subtract(self, other: "Quantity") -> "Quantity":
+    def subtract(self, other: Quantity) -> Quantity:
         """Return the exact difference, in this quantity's format unless this one is zero."""
         return Quantity(
             nano=self.nano - other.nano,

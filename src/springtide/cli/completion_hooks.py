@@ -3,8 +3,6 @@
 Every command imports this module, so it loads the code that finds them only on use.
 """
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING
 
 import click

@@ -47,7 +47,7 @@ class PolicyFlags(Flags, frozen=True):
     strict_hami: bool
     device_model: DeviceModelOption
 
-    def to_policies(self) -> "PlacementPolicies":
+    def to_policies(self) -> PlacementPolicies:
         from springtide.state.registry import PlacementPolicies  # noqa: PLC0415 - slow to import
 
         return PlacementPolicies(
@@ -66,7 +66,7 @@ class ConnectionFlags(Flags, frozen=True):
     verbosity: int
     request_timeout: float = 30.0
 
-    def to_options(self, logger: "Callable[[int], VerboseLogger]") -> "ConnectionOptions":
+    def to_options(self, logger: Callable[[int], VerboseLogger]) -> ConnectionOptions:
         """Return the options, with the log that `logger` makes for the verbosity."""
         from springtide.edge.kube import ConnectionOptions  # noqa: PLC0415 - slow to import
 

@@ -86,7 +86,7 @@ def read_input(
     skipped_kinds: Collection[str] = (),
     events_in: Collection[str] | None = None,
     named: Collection[str] = (),
-    session: "ClusterSession | None" = None,
+    session: ClusterSession | None = None,
     preload: Sequence[str] = (),
 ) -> DecodedInput:
     """Read and decode the input. Cluster errors become `CommandError`.

@@ -3,14 +3,12 @@
 import re
 from collections.abc import Callable
 from functools import wraps
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import click
 
 from springtide.base.quantity import MalformedQuantityError, parse
 from springtide.base.resource_names import CPU, MEMORY
-
-ResultT = TypeVar("ResultT")
 
 GIB: Final = 1 << 30
 _NOT_A_TYPE: Final = r"[0-9]+|.*:([-0-9].*)?"
@@ -65,7 +63,7 @@ class CapacityRangeParam(click.ParamType[CapacityRange | None]):
             return -1
 
 
-def capacity_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def capacity_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add the limits on cores, memory and devices as one argument, `capacity_ranges`."""
 
     @wraps(command)

@@ -165,7 +165,7 @@ def run(arguments: Sequence[str], *, prog_name: str | None = None) -> int:
             raise
         write_error(f"Error: {error}")
         return error.code if isinstance(error, CommandError) else USAGE
-    except (BrokenPipeError, SystemExit):
+    except BrokenPipeError, SystemExit:
         # click raises SystemExit on a broken pipe.
         return _on_broken_pipe()
     except OSError as error:

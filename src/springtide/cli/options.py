@@ -1,13 +1,11 @@
 """Shared options, and parameter types that suggest corrections for typos."""
 
-from __future__ import annotations
-
 import math
 import os
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import wraps
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, TypeVar
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 import click
 
@@ -20,7 +18,6 @@ from springtide.cli.output.verbosity import verbose_option
 if TYPE_CHECKING:
     from click.shell_completion import CompletionItem
 
-ResultT = TypeVar("ResultT")
 
 STDIN: Final = "-"
 REQUEST_TIMEOUT: Final = "30s"
@@ -159,7 +156,7 @@ class WholeSecondsParam(DurationParam):
         return int(seconds)
 
 
-def connection_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def connection_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add `--kubeconfig`, `--context` and `-v` to a command that always uses a cluster."""
     return _KUBECONFIG(_CONTEXT(verbose_option(command)))
 
@@ -186,7 +183,7 @@ request_timeout_option: Final = click.option(
 )
 
 
-def impersonation_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def impersonation_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add `--as`, `--as-group` and `--as-uid` as one `acts_as` argument."""
 
     @wraps(command)
@@ -209,7 +206,7 @@ def impersonation_options(command: Callable[..., ResultT]) -> Callable[..., Resu
     return user(group(uid(with_user)))
 
 
-def cluster_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def cluster_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add the cluster options, including `--namespace`, as one `cluster` argument."""
 
     @wraps(command)
@@ -220,7 +217,7 @@ def cluster_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     return whole_cluster_options(_NAMESPACE(with_cluster))
 
 
-def whole_cluster_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def whole_cluster_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add the cluster options, without `--namespace`, as one `cluster` argument."""
 
     @wraps(command)
@@ -531,7 +528,7 @@ class PercentParam(click.ParamType[float]):
         return percent
 
 
-def price_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def price_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add the options that replace or reduce the list prices."""
     prices = click.option(
         "--prices",
@@ -550,12 +547,14 @@ def price_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     return prices(discount(spot_discount(command)))
 
 
-def policy_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def policy_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add the options for default placement policies and the device model."""
     return _NODE_POLICY(_DEVICE_POLICY(_STRICT_HAMI(_DEVICE_MODEL(command))))
 
 
-def optimize_options(effect: str) -> Callable[[Callable[..., ResultT]], Callable[..., ResultT]]:
+def optimize_options[ResultT](
+    effect: str,
+) -> Callable[[Callable[..., ResultT]], Callable[..., ResultT]]:
     """Add `--optimize` and its timeout as one argument, `optimize_s`, which is None if it is off."""
     goal = click.option("--optimize", type=SuggestingChoice(("cost",)), help=effect)
     timeout = click.option(
@@ -585,7 +584,7 @@ def optimize_options(effect: str) -> Callable[[Callable[..., ResultT]], Callable
     return decorate
 
 
-def display_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def display_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add `--warnings` and `--no-headers`."""
     return _WARNINGS(_NO_HEADERS(command))
 

@@ -26,7 +26,7 @@ class PrometheusFlags(Flags, frozen=True):
     prometheus_token_file: str | None = None
     prometheus_headers_file: str | None = None
 
-    def to_reader(self, cluster: ClusterOptions) -> "PrometheusReader | None":
+    def to_reader(self, cluster: ClusterOptions) -> PrometheusReader | None:
         """Return None without `--prometheus`. Raises `CommandError`."""
         if self.prometheus is None:
             for name in self.__struct_fields__:
@@ -39,7 +39,7 @@ class PrometheusFlags(Flags, frozen=True):
 
         return PrometheusReader(self._source(self.prometheus), connection_options(cluster))
 
-    def _source(self, address: str) -> "PrometheusSource":
+    def _source(self, address: str) -> PrometheusSource:
         from springtide.apps.usage.samples import credentials, source  # noqa: PLC0415 - as above
 
         result = source.PrometheusSource(
@@ -76,8 +76,8 @@ class PrometheusFlags(Flags, frozen=True):
 
 
 def measure(
-    reader: "PrometheusReader | None", reporter: Reporter, pods: Iterable[Pod], label: str = ""
-) -> "Measurement | None":
+    reader: PrometheusReader | None, reporter: Reporter, pods: Iterable[Pod], label: str = ""
+) -> Measurement | None:
     if reader is None:
         return None
     reporter.progress.begin("Querying Prometheus")

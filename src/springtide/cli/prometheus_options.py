@@ -1,13 +1,11 @@
 """The options that add measured use to `usage` and `ui`."""
 
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 
 from springtide.cli.options import DurationParam
-
-ResultT = TypeVar("ResultT")
 
 PROMETHEUS_SECTION: Final = {
     "Measured use": "--prometheus --prometheus-window --prometheus-matcher --prometheus-query "
@@ -29,7 +27,7 @@ class _WindowParam(DurationParam):
         try:
             is_days = text.endswith("d")
             seconds = float(text[:-1]) * DAY_S if is_days else super().convert(text, param, ctx)
-        except (ValueError, click.BadParameter):
+        except ValueError, click.BadParameter:
             seconds = 0
         if not _HOUR_S <= seconds <= _WINDOW_DAYS_MAX * DAY_S:
             bounds = f"from 1h to {_WINDOW_DAYS_MAX}d, such as 12h or 7d"
@@ -37,7 +35,7 @@ class _WindowParam(DurationParam):
         return seconds
 
 
-def prometheus_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def prometheus_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     address = click.option(
         "--prometheus",
         metavar="ADDRESS",

@@ -3,7 +3,6 @@
 import asyncio
 import sys
 from collections.abc import Callable, Coroutine
-from typing import TypeVar
 
 from springtide.base.verbosity import LogLevel
 from springtide.cli.exit_codes import UNREACHABLE, USAGE, CommandError
@@ -15,8 +14,6 @@ from springtide.edge.machine import MachineWallClock
 from springtide.edge.serving import CertificateFiles, ServerCertificates
 from springtide.runtime.service import OPEN_FILES, server_process
 from springtide.wire.origin import Origin
-
-T = TypeVar("T")
 
 
 class ServerLogger(StderrLogger):
@@ -32,7 +29,7 @@ def read_config_document(config: str) -> tuple[Origin, object]:
     return files.read_one_document(config, sys.stdin.buffer)
 
 
-def run_server(
+def run_server[T](
     main: Callable[[Log], Coroutine[object, object, T]],
     *,
     open_files: int = OPEN_FILES,

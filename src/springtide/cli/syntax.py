@@ -4,11 +4,9 @@ An alias is mostly an option's name in Cluster Autoscaler or HAMi. It is accepte
 reference, but left out of the help and of completion.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from copy import copy
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import click
 
@@ -16,7 +14,6 @@ if TYPE_CHECKING:
     from click.parser import _OptionParser
     from click.shell_completion import CompletionItem
 
-CommandT = TypeVar("CommandT", bound=Callable[..., Any])
 
 TRUE: Final = ("true", "t", "1", "yes", "y", "on")
 FALSE: Final = ("false", "f", "0", "no", "n", "off")
@@ -44,7 +41,9 @@ class Option(click.Option):
         self.opts.extend(aliases)
 
 
-def option(*names: str, **attributes: Any) -> Callable[[CommandT], CommandT]:
+def option[CommandT: Callable[..., Any]](
+    *names: str, **attributes: Any
+) -> Callable[[CommandT], CommandT]:
     """Like `click.option`, with `aliases`."""
     return click.option(*names, cls=Option, **attributes)
 

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import Self
 
 import httpx2
 
@@ -18,8 +18,6 @@ from springtide.client.synchronous import to_raw_response, unreachable_error
 from springtide.wire.simulation import responses
 from springtide.wire.simulation.api_schema import SimulationResult
 from springtide.wire.simulation.requests import Copies, EstimateRules
-
-T = TypeVar("T")
 
 
 class AsyncClient:
@@ -68,7 +66,7 @@ class AsyncClient:
         *,
         copies: Sequence[Copies] = (),
         lease_s: float | None = None,
-    ) -> AsyncIterator["AsyncSession"]:
+    ) -> AsyncIterator[AsyncSession]:
         """Open a session on these nodes, and close it when the block exits."""
         opened = await self.call(
             calls.open_call(session_state.open_request(nodes, copies, lease_s))
@@ -79,7 +77,7 @@ class AsyncClient:
             with suppress(SessionGoneError):
                 await self.call(calls.close_call(opened.id))
 
-    async def call(self, call: ApiCall[T]) -> T:
+    async def call[T](self, call: ApiCall[T]) -> T:
         """Send a request with retries. Raises `SimulationFault`."""
         server = self._server
         steps = retry_steps(call, timeout_s=server.timeout_s, tries_max=server.tries_max)
@@ -98,7 +96,7 @@ class AsyncClient:
                 result: T = end.value
                 return result
 
-    async def _send(self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
+    async def _send[T](self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
         try:
             response = await self._http.request(
                 call.method,

@@ -5,15 +5,13 @@ Pods and nodes are Kubernetes objects, as mappings or JSON bytes.
 
 import secrets
 from collections.abc import Mapping, Sequence
-from typing import Any, Final, Generic, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 import msgspec
 
 from springtide.client import errors
 from springtide.wire.simulation import requests, responses
 from springtide.wire.simulation.api_schema import SimulationResult
-
-T = TypeVar("T")
 
 Object: TypeAlias = Mapping[str, Any] | bytes
 """A Kubernetes object."""
@@ -42,7 +40,7 @@ _BY_CLASS: Final[Mapping[str, tuple[type[errors.ProblemFault], int]]] = {
 _BAD_REQUEST: Final = 400
 
 
-class ApiCall(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
+class ApiCall[T](msgspec.Struct, frozen=True, kw_only=True):
     """A request. `response_type` is None for an empty response."""
 
     method: str
@@ -89,7 +87,7 @@ def open_call(request: requests.OpenSession) -> ApiCall[responses.SessionAnswer]
     return ApiCall(method="POST", path=SESSIONS, body=body, response_type=responses.SessionAnswer)
 
 
-def session_call(
+def session_call[T](
     name: str, verb: str, request: msgspec.Struct, response_type: type[T]
 ) -> ApiCall[T]:
     path = f"{SESSIONS}/{name}:{verb}"
@@ -106,7 +104,7 @@ def close_call(name: str) -> ApiCall[None]:
     return ApiCall(method="DELETE", path=f"{SESSIONS}/{name}")
 
 
-def decode_response(call: ApiCall[T], response: RawResponse) -> T:
+def decode_response[T](call: ApiCall[T], response: RawResponse) -> T:
     """Decode a response. Raises `SimulationFault`."""
     if response.status >= _BAD_REQUEST:
         raise _problem_error(response)

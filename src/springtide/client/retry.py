@@ -5,15 +5,13 @@ Each attempt gets the remaining time as its timeout.
 """
 
 from collections.abc import Generator
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 import msgspec
 
 from springtide.base.backoff import backoff_delay
 from springtide.client.calls import ApiCall, RawResponse, decode_response
 from springtide.client.errors import OverloadedError, ServiceUnreachableError, SessionGoneError
-
-T = TypeVar("T")
 
 WAIT_FIRST_S: Final = 0.1
 
@@ -34,7 +32,7 @@ RetryStep: TypeAlias = SendStep | WaitStep
 AttemptResult: TypeAlias = RawResponse | ServiceUnreachableError
 
 
-def retry_steps(
+def retry_steps[T](
     call: ApiCall[T], *, timeout_s: float, tries_max: int
 ) -> Generator[RetryStep, tuple[AttemptResult, float], T]:
     """Yield steps until the call ends. The caller sends back each result and duration."""

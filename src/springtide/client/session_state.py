@@ -4,12 +4,9 @@ Every mutation is conditional on the last known revision, because a session has 
 """
 
 from collections.abc import Sequence
-from typing import TypeVar
 
 from springtide.client.calls import ApiCall, Object, new_operation_id, raw, session_call
 from springtide.wire.simulation import requests, responses
-
-ResponseT = TypeVar("ResponseT", bound=responses.SessionAnswer)
 
 PodOnNode = tuple[Object, str]
 """A pod and the name of its target node."""
@@ -23,7 +20,7 @@ class ClientSessionState:
         self.revision = response.revision
         self.forks = response.forks
 
-    def update(self, response: ResponseT) -> ResponseT:
+    def update[ResponseT: responses.SessionAnswer](self, response: ResponseT) -> ResponseT:
         """Record the state from a mutation's response."""
         self.revision, self.forks = response.revision, response.forks
         return response

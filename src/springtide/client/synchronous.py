@@ -4,7 +4,7 @@ import time
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager, suppress
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import Self
 
 import httpx2
 
@@ -17,8 +17,6 @@ from springtide.client.session_state import ClientSessionState, PodOnNode
 from springtide.wire.simulation import responses
 from springtide.wire.simulation.api_schema import SimulationResult
 from springtide.wire.simulation.requests import Copies, EstimateRules
-
-T = TypeVar("T")
 
 
 class Client:
@@ -67,7 +65,7 @@ class Client:
         *,
         copies: Sequence[Copies] = (),
         lease_s: float | None = None,
-    ) -> Iterator["Session"]:
+    ) -> Iterator[Session]:
         """Open a session on these nodes, and close it when the block exits."""
         opened = self.call(calls.open_call(session_state.open_request(nodes, copies, lease_s)))
         try:
@@ -76,7 +74,7 @@ class Client:
             with suppress(SessionGoneError):
                 self.call(calls.close_call(opened.id))
 
-    def call(self, call: ApiCall[T]) -> T:
+    def call[T](self, call: ApiCall[T]) -> T:
         """Send a request with retries. Raises `SimulationFault`."""
         server = self._server
         steps = retry_steps(call, timeout_s=server.timeout_s, tries_max=server.tries_max)
@@ -94,7 +92,7 @@ class Client:
                 result: T = end.value
                 return result
 
-    def _send(self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
+    def _send[T](self, call: ApiCall[T], timeout_s: float) -> AttemptResult:
         try:
             response = self._http.request(
                 call.method,

@@ -2,15 +2,11 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable, Hashable
-from typing import Generic, TypeVar
 
 from springtide.base.clock import Clock
 
-K = TypeVar("K", bound=Hashable)
-V = TypeVar("V")
 
-
-class TtlCache(Generic[K, V]):
+class TtlCache[K: Hashable, V]:
     """Concurrent lookups of one key share a single request. Errors are not cached."""
 
     def __init__(

@@ -222,7 +222,7 @@ def accelerator_evidence(node: Node, family: str) -> str:
 def evident_resource(node: Node) -> str:
     """Return the entry of `WHOLE_DEVICE_RESOURCES` of which a node shows evidence, or ''."""
     families = {accelerator_family(name) for name, quantity in node.capacity if quantity.nano > 0}
-    families.update(map(_labelled_family, node.labels, node.labels.values()))
+    families.update(map(_labelled_family, node.labels, node.labels.values(), strict=False))
     return next((r for r in WHOLE_DEVICE_RESOURCES if accelerator_family(r) in families), "")
 
 

@@ -74,7 +74,7 @@ class AffinityScoreIndex:
         pairs = zip(self._terms.values, self._counts, strict=True)
         return {term: dict(rows) for term, rows in pairs if rows}
 
-    def check(self, fresh: "AffinityScoreIndex") -> None:
+    def check(self, fresh: AffinityScoreIndex) -> None:
         """Assert that the index equals one rebuilt from scratch."""
         assert self.content() == fresh.content(), "weighted terms have drifted"
         for incoming, scores in self._cache.items():

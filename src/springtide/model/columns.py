@@ -5,7 +5,7 @@ ledger may write to them.
 """
 
 from collections.abc import Hashable, Sequence
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import numpy as np
 import numpy.typing as npt
@@ -20,7 +20,6 @@ Float64 = npt.NDArray[np.float64]
 Bool = npt.NDArray[np.bool_]
 Rows = npt.NDArray[np.intp]
 
-KeyT = TypeVar("KeyT", bound=Hashable)
 AMOUNT_LISTS_MAX = 65_536
 
 ignore_invalid: Final = np.errstate(invalid="ignore")
@@ -37,7 +36,7 @@ def dot(left: Float32, right: Float32) -> Float32:
     return product
 
 
-class Interner(Generic[KeyT]):
+class Interner[KeyT: Hashable]:
     """Maps distinct values to consecutive integers in insertion order."""
 
     __slots__ = ("_codes", "values")
@@ -125,7 +124,7 @@ class ResourceColumns:
         for index, quantity in pairs:
             np.add.at(self.used[index], targets, sign * quantity)
 
-    def _index_amounts(self, amounts: AmountList) -> "_IndexedAmounts":
+    def _index_amounts(self, amounts: AmountList) -> _IndexedAmounts:
         """Resolve and cache the resource indices of a list that many pods share."""
         if len(self._lists) >= AMOUNT_LISTS_MAX:
             self._lists.clear()
@@ -139,11 +138,9 @@ class ResourceColumns:
 _IndexedAmounts = tuple[Int64, Int64, tuple[tuple[int, int], ...]]
 
 
-IntegerT = TypeVar("IntegerT", bound=np.integer)
-ArrayT = TypeVar("ArrayT", bound=npt.NDArray[np.generic])
-
-
-def grow_array(array: ArrayT, size: int, *, axis: int = 0) -> ArrayT:
+def grow_array[ArrayT: npt.NDArray[np.generic]](
+    array: ArrayT, size: int, *, axis: int = 0
+) -> ArrayT:
     """Return the array zero-padded to at least `size` along an axis."""
     if array.shape[axis] >= size:
         return array
@@ -154,7 +151,7 @@ def grow_array(array: ArrayT, size: int, *, axis: int = 0) -> ArrayT:
     return larger  # type: ignore[return-value]  # same dtype and rank as the argument
 
 
-def sorted_unique(values: npt.NDArray[IntegerT]) -> npt.NDArray[IntegerT]:
+def sorted_unique[IntegerT: np.integer](values: npt.NDArray[IntegerT]) -> npt.NDArray[IntegerT]:
     """Like `np.unique`, but without the 0.15 s import of masked arrays."""
     if len(values) < 2:  # noqa: PLR2004 - nothing to sort
         return values.copy()

@@ -30,7 +30,7 @@ class MigPlacement(msgspec.Struct, frozen=True, order=True, omit_defaults=True, 
         """Return whether the instance belongs to a configured geometry."""
         return self.geometry >= 0
 
-    def overlaps(self, other: "MigPlacement") -> bool:
+    def overlaps(self, other: MigPlacement) -> bool:
         """Return whether the two share a slice, or need different geometries of the card."""
         if self.geometry != other.geometry:
             return True
@@ -127,7 +127,7 @@ class DeviceUsage(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc
     opaque: int = 0
     tenants: tuple[str, ...] = ()
 
-    def plus(self, share: DeviceShare) -> "DeviceUsage":
+    def plus(self, share: DeviceShare) -> DeviceUsage:
         return DeviceUsage(
             slots=self.slots + share.slots,
             memory_mib=self.memory_mib + share.memory_mib,
@@ -154,7 +154,7 @@ class DeviceView(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=
         """Return the inventory to use as a cache key where device IDs do not matter."""
         return self.inventory if self.kind is None else self.kind
 
-    def plus(self, shares: tuple[DeviceShare, ...]) -> "DeviceView":
+    def plus(self, shares: tuple[DeviceShare, ...]) -> DeviceView:
         usages = list(self.usages)
         for share in shares:
             usages[share.position] = usages[share.position].plus(share)

@@ -114,7 +114,7 @@ class DeviceColumns:
             self._largest_mib = max(self._largest_mib, device.memory_mib, *instances)
         return self._largest_mib
 
-    def unused(self) -> "DeviceColumns":
+    def unused(self) -> DeviceColumns:
         """Return a read-only view of the devices as they would be without any pod."""
         view = copy(self)
         view.used, view.used_sums = np.zeros_like(self.used), np.zeros_like(self.used_sums)
@@ -276,7 +276,7 @@ class DeviceColumns:
         if inventory is None:
             return None
         count = len(inventory.devices)
-        usages = list(map(_interned_usage, *self.used[:, row, :count].tolist()))
+        usages = list(map(_interned_usage, *self.used[:, row, :count].tolist(), strict=False))
         for position in range(count) if self.occupied else ():
             if placements := self.occupied.get((row, position)):
                 usages[position] = replace(usages[position], occupied=placements)

@@ -9,7 +9,7 @@ that a pod fits before placing it.
 
 from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 import numpy as np
@@ -453,7 +453,7 @@ class Ledger:
         for family, columns in self.devices.items():
             _check_devices(columns, fresh.devices[family], self.count)
 
-    def _rebuild(self) -> "Ledger":
+    def _rebuild(self) -> Ledger:
         fresh = Ledger()
         fresh.quotas = self.quotas.copy_without_holdings()
         fresh.keep_claims(self.held_claims.kept)
@@ -489,10 +489,7 @@ def labels_without_hostname(node: Node) -> tuple[tuple[str, str], ...]:
     return tuple(sorted(item for item in node.labels.items() if item[0] != HOSTNAME_LABEL))
 
 
-ItemT = TypeVar("ItemT", bound=Hashable)
-
-
-def _tally(
+def _tally[ItemT: Hashable](
     tallies: dict[int, dict[ItemT, int]], row: int, items: Sequence[ItemT], sign: int
 ) -> None:
     """Add `sign` to each item's count on a row, deleting empty entries."""

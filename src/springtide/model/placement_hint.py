@@ -34,6 +34,6 @@ def active_hint(pod: Pod, now_s: float) -> PlacementHint | None:
         return None
     try:
         hint = msgspec.json.decode(text, type=PlacementHint)
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return None
     return hint if now_s < hint.expires <= now_s + HOLD_S_MAX else None

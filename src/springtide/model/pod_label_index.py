@@ -205,7 +205,7 @@ class PodLabelIndex:
             for code, rows in self.anti_affinity_counts.items()
         }
 
-    def check(self, fresh: "PodLabelIndex") -> None:
+    def check(self, fresh: PodLabelIndex) -> None:
         """Assert that the index equals one rebuilt from scratch."""
         assert self.content() == fresh.content(), "indexed pods have drifted"
         assert self.anti_affinity_content() == fresh.anti_affinity_content(), (

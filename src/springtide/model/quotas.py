@@ -94,7 +94,7 @@ class QuotaTracker:
             self._unknown_node_usage[namespace, charges] = count
         self.count(namespace, charges, sign=-1)
 
-    def copy_without_holdings(self) -> "QuotaTracker":
+    def copy_without_holdings(self) -> QuotaTracker:
         """Return a copy with only the usage of pods on unknown nodes."""
         fresh = QuotaTracker(self.limits)
         for namespace, charges in self._unknown_node_usage.elements():

@@ -208,7 +208,7 @@ class StorageObjects(msgspec.Struct, frozen=True, kw_only=True):
     attached: Mapping[str, tuple[str, ...]] = {}
     new_claims: frozenset[str] = frozenset()
 
-    def with_manifests(self, other: "StorageObjects") -> "StorageObjects":
+    def with_manifests(self, other: StorageObjects) -> StorageObjects:
         """Return these objects, and the claims, volumes and classes of `other` that are new."""
         return msgspec.structs.replace(
             self,

@@ -85,7 +85,7 @@ class Timeline:
         self.facts = sorted(facts, key=_BY_TIME)
         self.now_s = now_s
 
-    def plus(self, facts: Iterable[Fact]) -> "Timeline":
+    def plus(self, facts: Iterable[Fact]) -> Timeline:
         return Timeline((*self.facts, *facts), self.now_s)
 
     def since_s(self, stage: Stage) -> float:

@@ -65,7 +65,7 @@ class TopologyBlock(msgspec.Struct, frozen=True, kw_only=True):
 
     level: TopologyLevel | None = None
     pods: tuple[str, ...] = ()
-    blocks: tuple["TopologyBlock", ...] = ()
+    blocks: tuple[TopologyBlock, ...] = ()
     minimum: int = 0
     is_required: bool = False
 
@@ -74,13 +74,13 @@ class TopologyBlock(msgspec.Struct, frozen=True, kw_only=True):
         """Return the UIDs of all pods, those of the inner blocks first."""
         return [*(uid for block in self.blocks for uid in block.members), *self.pods]
 
-    def walk(self) -> Iterator["TopologyBlock"]:
+    def walk(self) -> Iterator[TopologyBlock]:
         """Yield this block and all blocks inside it."""
         yield self
         for block in self.blocks:
             yield from block.walk()
 
-    def with_spare(self, spare: int) -> "TopologyBlock":
+    def with_spare(self, spare: int) -> TopologyBlock:
         """Return the block of a gang that can start without at most `spare` of its pods."""
         forced = len(self.members) - max(spare, 0)
         return replace(

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager
 from functools import partial
-from typing import Final, Generic, Never, Protocol, TypeVar
+from typing import Final, Never, Protocol
 
 from prometheus_client import CollectorRegistry
 
@@ -46,10 +46,7 @@ class Informers(Protocol):
         ...
 
 
-ControllerT = TypeVar("ControllerT", bound=Controller)
-
-
-class ControllerRunner(Generic[ControllerT]):
+class ControllerRunner[ControllerT: Controller]:
     """`controller` is set during a term.
 
     When the term ends, `stop_controller` makes its `run` return. Without one, `run` is cancelled.

@@ -6,9 +6,7 @@ When all tasks are idle, the clock jumps to the next timer. Tasks must not wait 
 import asyncio
 import selectors
 from collections.abc import Coroutine
-from typing import Any, TypeVar
-
-T = TypeVar("T")
+from typing import Any
 
 
 class _Selector(selectors.SelectSelector):
@@ -40,7 +38,7 @@ class LoopClock:
         return asyncio.get_running_loop().time()
 
 
-def run(work: Coroutine[Any, Any, T]) -> T:
+def run[T](work: Coroutine[Any, Any, T]) -> T:
     """Run work in virtual time."""
     with asyncio.Runner(loop_factory=VirtualLoop) as runner:
         return runner.run(work)

@@ -14,7 +14,7 @@ def has_status(decoded: DecodedInput) -> bool:
     return any(kind == "ConfigMap" for kind, _, _ in decoded.pool_objects)
 
 
-def autoscaler_statuses(decoded: DecodedInput) -> list["AutoscalerStatus"]:
+def autoscaler_statuses(decoded: DecodedInput) -> list[AutoscalerStatus]:
     """Return the status documents. Cluster Autoscaler before 1.30 writes free text instead."""
     statuses = []
     for kind, value, origin in decoded.pool_objects:

@@ -60,7 +60,7 @@ class ClaimCharges:
         self._nodes = nodes
         self._implicit: dict[PodSpec, AwaitedClaim | None] = {}
 
-    def only_for(self, pod: Pod) -> "ClaimCharges":
+    def only_for(self, pod: Pod) -> ClaimCharges:
         """Return the charges in a cluster that has no claims but those that this pod names."""
         named = set(claim_keys(pod))
         claims = {key: claim for key, claim in self._objects.claims.items() if key in named}

@@ -117,7 +117,7 @@ class StateBuilder:
         decoded: DecodedInput,
         policies: PlacementPolicies,
         gang_scheduler: str = GANG_SCHEDULER,
-        pools: "PoolIndex | None" = None,
+        pools: PoolIndex | None = None,
         families: Mapping[str, DeviceFamily] | None = None,
     ) -> None:
         self._decoded = decoded

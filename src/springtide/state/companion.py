@@ -112,7 +112,7 @@ def _is_standalone(text: str) -> bool:
 
     try:
         published = msgspec.json.decode(text, type=published_groups.PublishedGroups)
-    except (msgspec.DecodeError, ValueError, RecursionError):
+    except msgspec.DecodeError, ValueError, RecursionError:
         return False
     is_known = published.version in {published_groups.VERSION, published_groups.DRA_VERSION}
     return is_known and not published.is_companion

@@ -7,7 +7,7 @@ A report that leaves out a step says so with an option.
 from collections.abc import Callable, Collection, Container, Iterable, Iterator, Sequence
 from enum import Enum, auto
 from functools import cached_property, partial
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 import msgspec
 from msgspec.structs import asdict, replace
@@ -60,8 +60,6 @@ if TYPE_CHECKING:
     from springtide.state.preemption import Preemptions
     from springtide.wire.k8s.controllers.rollouts import Rollout
 
-StateT = TypeVar("StateT", bound=ClusterState)
-
 
 class Demand(Enum):
     """Which ProvisioningRequests and CapacityBuffers count as pods."""
@@ -94,7 +92,7 @@ def evaluate(
     with_preferences: bool = False,
     connect: ConnectExtenders = assume_extenders_agree,
     reporter: Reporter = NULL_REPORTER,
-) -> "Evaluation":
+) -> Evaluation:
     """Prepare an input for a report. One without a `scope` is about the nodes, not about pods.
 
     `probes` are hypothetical pods, which use no quota. Raises the errors of `build_cluster_state`.
@@ -144,8 +142,8 @@ def evaluate(
 def _settled(
     given: DecodedInput,
     scope: Scope | None,
-    prepare: "Callable[[DecodedInput, DecodedInput], Evaluation]",
-) -> "Evaluation":
+    prepare: Callable[[DecodedInput, DecodedInput], Evaluation],
+) -> Evaluation:
     """Choose among the variants of an input with manifests. Few inputs need these modules."""
     settle = partial(_settled, scope=scope, prepare=prepare)
     if scope and given.has_stages:
@@ -184,7 +182,7 @@ def _with_demand(decoded: DecodedInput, demand: Demand, scope: Scope) -> Decoded
     )
 
 
-def _with_placed(state: StateT, uids: Container[str]) -> StateT:
+def _with_placed[StateT: ClusterState](state: StateT, uids: Container[str]) -> StateT:
     """Return the state in which these pods are no longer pending, and hold the room that they find."""
     snapshot = state.snapshot
     if not (pods := [pod for pod in snapshot.pending if pod.uid in uids]):
@@ -263,7 +261,7 @@ class Evaluation:
         return replace(state, snapshot=state.snapshot.without_pending(uids))
 
     @cached_property
-    def preemptions(self) -> "Preemptions":
+    def preemptions(self) -> Preemptions:
         """Return whom kube-scheduler preempts for the plannable pods, and the room that they take."""
         from springtide.state.preemption import Preemptions  # noqa: PLC0415 - only plans need it
 
@@ -285,7 +283,7 @@ class Evaluation:
         return self.preemptions.victims | {uid: f.victims for uid, f in forecasts if f.victims}
 
     @cached_property
-    def after_evictions(self) -> "Evaluation":
+    def after_evictions(self) -> Evaluation:
         """Return the evaluation once Kueue's victims are gone, and it has admitted other jobs instead."""
         from springtide.state.kueue.jobs import workload_finder  # noqa: PLC0415 - loads Kueue
 
@@ -317,7 +315,7 @@ class Evaluation:
             return bool(rollout.last_old and rollout.old)
         return bool(earlier_revisions(label.partition("/")[0], pods))
 
-    def without_old_pods(self, label: str, pods: Sequence[Pod]) -> "tuple[int, Evaluation]":
+    def without_old_pods(self, label: str, pods: Sequence[Pod]) -> tuple[int, Evaluation]:
         """Return how many old pods a workload's rollout has, and the evaluation once they are gone."""
         given = self.given
         if rollout := self._rollout(label):
@@ -329,7 +327,7 @@ class Evaluation:
             count, given = len(old), without_pods(given, old)
         return count, evaluate(given, self.policies, scope=self.scope, demand=Demand.RELEVANT)
 
-    def _rollout(self, label: str) -> "Rollout | None":
+    def _rollout(self, label: str) -> Rollout | None:
         return next((item for item in self.decoded.rollouts if item.label == label), None)
 
     def blocker(self, pod: Pod) -> Gap | None:

@@ -37,8 +37,8 @@ class ClaimObjects(msgspec.Struct, frozen=True, kw_only=True):
 
     storage: StorageObjects
     devices: DraObjects
-    selectors: "DeviceSelectors"
-    pools: "PoolIndex | None" = None
+    selectors: DeviceSelectors
+    pools: PoolIndex | None = None
 
     def framework(self, config: FrameworkConfig) -> Framework:
         """Build a profile's framework over these objects."""
@@ -57,7 +57,7 @@ class SchedulerFrameworks(msgspec.Struct, frozen=True, kw_only=True):
     by_name: Mapping[str, Framework] = {}
     managed: frozenset[str] | None = None
     default_spread_schedulers: frozenset[str] = frozenset()
-    scoring: Mapping[str, "ScoringConfig"] = {}
+    scoring: Mapping[str, ScoringConfig] = {}
     problems: tuple[InputProblem, ...] = ()
 
 

@@ -18,7 +18,7 @@ class ScaledNodes(msgspec.Struct, frozen=True):
     reported_s: Mapping[str, float]
 
     @classmethod
-    def of(cls, statuses: Iterable[Mapping[str, str]]) -> "ScaledNodes":
+    def of(cls, statuses: Iterable[Mapping[str, str]]) -> ScaledNodes:
         """Read the data of status ConfigMaps. One of a paused autoscaler names no nodes."""
         reported_s: dict[str, float] = {}
         for data in statuses:

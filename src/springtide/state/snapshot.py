@@ -45,7 +45,7 @@ class ClusterSnapshot(msgspec.Struct, frozen=True, kw_only=True):
         pods = (*self.pending, *(pod for pod, _ in self.blocked))
         return [pod for pod in pods if pod.nominated_node]
 
-    def without_pending(self, uids: Container[str]) -> "ClusterSnapshot":
+    def without_pending(self, uids: Container[str]) -> ClusterSnapshot:
         """Return the snapshot in which these pods are no longer to be planned for."""
         gangs = []
         for gang in self.gangs:

@@ -1,7 +1,7 @@
 """A quick measure of an evaluation, by which the variants of one input are compared."""
 
 from collections.abc import Callable, Iterable, Sequence
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol, TypeVar
 
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.model.overlay import Overlay
@@ -28,7 +28,7 @@ EvaluatedT = TypeVar("EvaluatedT", bound=Evaluated)
 Evaluate = Callable[[DecodedInput], EvaluatedT]
 
 
-class Trial(Generic[EvaluatedT]):
+class Trial[EvaluatedT: Evaluated]:
     """An evaluation, and the existing nodes that its pending pods fit. Both are by the pod's key."""
 
     def __init__(self, evaluation: EvaluatedT) -> None:

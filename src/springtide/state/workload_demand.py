@@ -148,7 +148,7 @@ def _with_note(decoded: DecodedInput, assumption: Assumption) -> DecodedInput:
     return replace(decoded, notes=(*decoded.notes, note), assumptions=assumptions)
 
 
-def _without_replacements(decoded: DecodedInput, rollouts: "Sequence[Rollout]") -> DecodedInput:
+def _without_replacements(decoded: DecodedInput, rollouts: Sequence[Rollout]) -> DecodedInput:
     keys = {key for item in rollouts for key in item.new[: len(item.old)]}
     others = tuple(item for item in decoded.rollouts if item not in rollouts)
     manifests = tuple(pod for pod in decoded.manifests if pod.key not in keys)

@@ -130,9 +130,9 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     """Every kind was listed, so an object that a claim refers to and that is absent does not exist."""
     has_own_extender: bool = False
     """The scheduler's extender is Springtide's, which unlike HAMi's also uses stock device plugins."""
-    kueue: "KueueObjects | None" = None
+    kueue: KueueObjects | None = None
     """Kueue's objects, if there are any."""
-    kueue_config: "KueueConfig | None" = None
+    kueue_config: KueueConfig | None = None
     hyper_nodes: tuple[HyperNode, ...] = ()
     provisioning_requests: tuple[ProvisioningRequest, ...] = ()
     capacity_buffers: tuple[CapacityBuffer, ...] = ()
@@ -140,18 +140,18 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     """PodTemplates, and the templates of the workloads that buffers refer to."""
     prices: PriceSettings = PriceSettings()
     """What the command's flags say about prices."""
-    held_jobs: "tuple[HeldJob, ...]" = ()
+    held_jobs: tuple[HeldJob, ...] = ()
     suspended_pods: frozenset[str] = frozenset()
     """The keys of the pods that suspended workloads would create."""
     owed_labels: Mapping[str, str] = {}
     """The booking that each of these pods really selects, by key. No node with it has room."""
-    rollouts: "tuple[Rollout, ...]" = ()
+    rollouts: tuple[Rollout, ...] = ()
     """The updates that replace pods. Both the old and the new ones are in this input."""
-    phases: "Mapping[str, tuple[JobPhase, ...]]" = {}
+    phases: Mapping[str, tuple[JobPhase, ...]] = {}
     """The phases of the workloads whose new pods do not all run together, by label."""
     unknown_appliers: tuple[str, ...] = ()
     """The labels of the updates whose result depends on who applies them."""
-    other_readings: "tuple[DecodedInput, ...]" = ()
+    other_readings: tuple[DecodedInput, ...] = ()
     """The decoded objects with the other results of these updates."""
     empty_files: tuple[str, ...] = ()
     """The named files without any document."""

@@ -41,7 +41,7 @@ class MalformedObjectError(DocumentError):
         self.field = field
         self.reason = reason
 
-    def within(self, path: str) -> "MalformedObjectError":
+    def within(self, path: str) -> MalformedObjectError:
         """Return the error with `path` prepended to its field."""
         dot = "." if self.field and not self.field.startswith("[") else ""
         joined = f"{path}{dot}{self.field}"

@@ -34,12 +34,12 @@ class Origin(msgspec.Struct, frozen=True, kw_only=True):
         """Return the formatted path, empty for the document root."""
         return format_path(self.path)
 
-    def item(self, index: int) -> "Origin":
+    def item(self, index: int) -> Origin:
         """Return the origin of one item of a list."""
         path = (*self.path, "items", self.first_item + index)
         return msgspec.structs.replace(self, path=path, first_item=0)
 
-    def with_json_lines(self) -> "Origin":
+    def with_json_lines(self) -> Origin:
         """Return an origin whose errors also have a line if the document is JSON."""
         return msgspec.structs.replace(self, document=self.document or self.json_lines)
 

@@ -62,7 +62,7 @@ def read_time(value: Any) -> float:
     """Return the time of a `time_object`, or 0 if it has none."""
     try:
         return max(0.0, parse_timestamp(value["metadata"]["creationTimestamp"]))
-    except (KeyError, TypeError):
+    except KeyError, TypeError:
         return 0.0
 
 

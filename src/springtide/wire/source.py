@@ -48,7 +48,7 @@ class ChunkStream(io.RawIOBase):
     def readable(self) -> bool:
         return True
 
-    def readinto(self, buffer: "WriteableBuffer", /) -> int:
+    def readinto(self, buffer: WriteableBuffer, /) -> int:
         if count := self._current.readinto(buffer):
             return count
         self._current = io.BytesIO(next(self._chunks, b""))

@@ -3,7 +3,7 @@
 These documents are written by hand, and an ignored typo would give a wrong result.
 """
 
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from msgspec import inspect
@@ -14,15 +14,13 @@ from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath, explain_error, resolve_path, split_error
 
-T = TypeVar("T")
-
 _CONTAINERS: Final = (inspect.StructType, inspect.VarTupleType)
 
 _UNKNOWN: Final = lazy_pattern(r"Object contains unknown field `(?P<name>.*)`")
 _CHOICE: Final = lazy_pattern(r"Invalid enum value '(?P<value>.*)'")
 
 
-def read(value: object, schema: type[T], *, origin: Origin) -> T:
+def read[T](value: object, schema: type[T], *, origin: Origin) -> T:
     """Convert plain data to a record, or raise InvalidDocumentError."""
     try:
         return msgspec.convert(value, type=schema)

@@ -215,7 +215,7 @@ class _Builder:
         self._nest(height, line)
         self._put(value, line)
 
-    def add_scalar(self, event: "yaml.ScalarEvent", line: int) -> None:
+    def add_scalar(self, event: yaml.ScalarEvent, line: int) -> None:
         size = _VALUE_BYTES + len(event.value.encode())
         self._size += size
         is_key = self._expects_key()
@@ -281,7 +281,7 @@ class _Builder:
             for key in mapping:
                 self._lines[id(into), key] = self._lines.get((id(mapping), key), line)
 
-    def _scalar(self, event: "yaml.ScalarEvent", line: int) -> Scalar:
+    def _scalar(self, event: yaml.ScalarEvent, line: int) -> Scalar:
         tag = (event.tag or "").removeprefix(_TAG)
         # libyaml calls a scalar with the bare tag "!" implicit, but it is a string.
         value = _resolve(event.value, tag=tag, is_plain=event.implicit[0] and not tag)
@@ -329,11 +329,11 @@ def _tagged(value: Scalar, tag: str) -> Scalar | _TypeMismatch:
 def _decode_base64(text: str) -> str | _TypeMismatch:
     try:
         return base64.b64decode("".join(text.split()), validate=True).decode()
-    except (binascii.Error, UnicodeDecodeError):
+    except binascii.Error, UnicodeDecodeError:
         return _TypeMismatch("base64-encoded UTF-8")
 
 
-def _not_yaml(error: "yaml.MarkedYAMLError", data: bytes, source: str) -> MalformedDocumentError:
+def _not_yaml(error: yaml.MarkedYAMLError, data: bytes, source: str) -> MalformedDocumentError:
     mark = error.problem_mark or error.context_mark
     line = mark.line + 1 if mark is not None else 1
     lines = data.splitlines()

@@ -72,7 +72,7 @@ def to_json(
     yaml.check_size(data, source, FLOW_SEPARATORS)
     try:
         return list(_documents(data))
-    except (_NeedsFullParserError, MalformedDocumentError):
+    except _NeedsFullParserError, MalformedDocumentError:
         pass
     documents = yaml.load_documents(data, source, repeated=repeated, limits=limits)
     return ((encode(doc.value), doc) for doc in documents)

@@ -10,8 +10,7 @@ from typing import Final
 FLOW_SEPARATORS: Final = b",[{"
 ALL_SEPARATORS: Final = FLOW_SEPARATORS + b"\n"
 
-# Possessive repeats keep no state for backtracking, so memory does not grow with the values. Their
-# groups are atomic, because Debian 12's Python 3.11.2 otherwise keeps what a failed repetition read.
+# Possessive repeats keep no state for backtracking, so memory does not grow with the values.
 _BLOCK_SCALAR: Final = rb" [|>][-+0-9]{0,2}\r?\n( ++)[^\n]*+(?>\n\1[^\n]*+|\n(?=\r?\n))*+"
 _TEXT: Final = rb"""(?<!\w)(?:"(?>[^"\\]++|\\.)*+"?|'[^']*+'?)|(?<!\S)#[^\n]*+|["'#]"""
 _NO_VALUE: Final = rb"\s*+(?:[\]}]|(?=#|---)|\Z)"

@@ -43,7 +43,7 @@ def commands(workspace, fixtures, *chosen):
             # A failure must not hide the other checks.
             try:
                 seen[check][variant] = readers[check](done)
-            except (LookupError, RuntimeError, ValueError):
+            except LookupError, RuntimeError, ValueError:
                 seen[check][variant] = {"exit": done.returncode}
     return seen
 

@@ -58,7 +58,7 @@ def is_subclass(thing, base):
 def type_hints(thing):
     try:
         return typing.get_type_hints(thing)
-    except (AttributeError, NameError, TypeError):
+    except AttributeError, NameError, TypeError:
         # Some hints resolve only for a type checker.
         return {}
 
@@ -168,7 +168,7 @@ def describe_members(cls):
 def describe_signature(function):
     try:
         signature = inspect.signature(function)
-    except (TypeError, ValueError):
+    except TypeError, ValueError:
         return {}
     parameters, required = {}, []
     for place, parameter in enumerate(signature.parameters.values()):

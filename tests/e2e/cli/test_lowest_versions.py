@@ -24,13 +24,7 @@ from tests.e2e.support.page_server import START_S, page_url
 from tests.support.harness.processes import Processes
 from tests.support.harness.tutorials import BLOCK, ROOT, follow
 
-pytestmark = [
-    pytest.mark.timeout(900),
-    pytest.mark.skipif(
-        sys.version_info >= (3, 14),
-        reason="Some of the lowest versions have no wheel for this Python: use 3.13 or older.",
-    ),
-]
+pytestmark = pytest.mark.timeout(900)
 PROJECT = ROOT / "pyproject.toml"
 COMMAND = re.compile(r"^(?:\$ )?(springtide [^#\n]*)", re.MULTILINE)
 SERVER = "springtide demo ui"

@@ -90,7 +90,7 @@ def kubectl(plane: ControlPlane, guard: ServerProcess) -> Kubectl:
     if path is None:
         pytest.skip(KUBECTL_MISSING)
 
-    def call(user: str, *arguments: str) -> "subprocess.CompletedProcess[str]":
+    def call(user: str, *arguments: str) -> subprocess.CompletedProcess[str]:
         command = [str(path), f"--kubeconfig={plane.kubeconfig(user)}", *arguments]
         return subprocess.run(command, capture_output=True, text=True, check=False)
 

@@ -6,7 +6,7 @@ from collections.abc import Coroutine, Iterator, Sequence
 from concurrent.futures import Future
 from contextlib import contextmanager
 from types import TracebackType
-from typing import Any, Final, Self, TypeVar
+from typing import Any, Final, Self
 
 import msgspec
 
@@ -18,8 +18,6 @@ from tests.support.fakes.kubernetes.device_plugin import Grants
 from tests.support.fakes.kubernetes.fleet import NodeFleet
 from tests.support.fakes.kubernetes.live_fleet import live_fleet
 from tests.support.harness.polling import eventually
-
-T = TypeVar("T")
 
 TIMEOUT_S: Final = 30.0
 BEAT_S: Final = 1.0
@@ -50,11 +48,11 @@ class BackgroundLoop:
         self._thread.join()
         self.loop.close()
 
-    def start(self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
+    def start[T](self, coroutine: Coroutine[Any, Any, T]) -> Future[T]:
         """Schedule a coroutine without waiting."""
         return asyncio.run_coroutine_threadsafe(coroutine, self.loop)
 
-    def run(self, coroutine: Coroutine[Any, Any, T]) -> T:
+    def run[T](self, coroutine: Coroutine[Any, Any, T]) -> T:
         """Run a coroutine and return its result."""
         return self.start(coroutine).result(TIMEOUT_S)
 

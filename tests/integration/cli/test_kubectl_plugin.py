@@ -17,7 +17,7 @@ pytestmark = pytest.mark.e2e
 
 
 @pytest.fixture
-def kubectl(tmp_path: Path) -> "Kubectl":
+def kubectl(tmp_path: Path) -> Kubectl:
     path = find_kubectl()
     if path is None:
         pytest.skip(KUBECTL_MISSING)
@@ -34,7 +34,7 @@ class Kubectl:
         self._path = path
         self.env = env
 
-    def __call__(self, *arguments: str) -> "subprocess.CompletedProcess[str]":
+    def __call__(self, *arguments: str) -> subprocess.CompletedProcess[str]:
         return subprocess.run(
             [self._path, *arguments], env=self.env, capture_output=True, text=True, check=False
         )

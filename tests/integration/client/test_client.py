@@ -3,7 +3,6 @@
 import asyncio
 from collections.abc import Callable
 from pathlib import Path
-from typing import TypeVar
 
 import pytest
 
@@ -37,8 +36,6 @@ from tests.support.harness.simulation_service import A10, Json, node, pod
 
 pytestmark = pytest.mark.real_time
 
-T = TypeVar("T")
-
 
 def client_config(server: RunningSimulator, name: str = CLIENT, *, tries_max: int = 3) -> Server:
     """Return the connection settings of the client with this name."""
@@ -52,7 +49,7 @@ def client_config(server: RunningSimulator, name: str = CLIENT, *, tries_max: in
     )
 
 
-async def with_sync_client(server: Server, work: Callable[[Client], T]) -> T:
+async def with_sync_client[T](server: Server, work: Callable[[Client], T]) -> T:
     """Run `work` with a synchronous client, in a thread so that the server keeps running."""
 
     def call() -> T:
@@ -223,7 +220,7 @@ BUSY = RawResponse(status=429, body=b"{}", retry_after="2")
 CLOSE_SESSION: ApiCall[None] = ApiCall(method="DELETE", path="/v1/sessions/s")
 
 
-def run_retries(
+def run_retries[T](
     call: ApiCall[T], *outcomes: AttemptResult, timeout_s: float = 10.0
 ) -> tuple[list[float], object]:
     """Return the retry delays and the final result."""

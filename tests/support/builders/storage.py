@@ -1,7 +1,6 @@
 """Builders for claims, volumes and storage classes."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from typing import TypeVar
 
 from springtide.base import quantity
 from springtide.base.selectors import NodeSelectorTerm
@@ -108,8 +107,5 @@ def storage_of(
     )
 
 
-RecordT = TypeVar("RecordT")
-
-
-def of_kind(objects: Iterable[object], kind: type[RecordT]) -> list[RecordT]:
+def of_kind[RecordT](objects: Iterable[object], kind: type[RecordT]) -> list[RecordT]:
     return [item for item in objects if isinstance(item, kind)]

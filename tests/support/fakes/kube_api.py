@@ -77,7 +77,7 @@ def status(error: ApiStatusError, *, retry_after: str = "") -> ApiReply:
 class _Watcher:
     """One watch, with a queue of events and injected failures."""
 
-    def __init__(self, api: "KubeApi", resource: GroupResource, request: ReceivedRequest) -> None:
+    def __init__(self, api: KubeApi, resource: GroupResource, request: ReceivedRequest) -> None:
         self.queue: asyncio.Queue[bytes | WatchFailure] = asyncio.Queue()
         self.request = request
         self._api = api
@@ -177,7 +177,7 @@ class KubeApi:
         except ApiStatusError as error:
             return status(error)
 
-    async def watch(self, request: ReceivedRequest) -> AsyncGenerator[bytes | ApiReply, None]:
+    async def watch(self, request: ReceivedRequest) -> AsyncGenerator[bytes | ApiReply]:
         """Yield watch events, or a reply that rejects or aborts the watch."""
         try:
             resource = _parse_path(request.path).resource
@@ -208,7 +208,7 @@ class KubeApi:
         has_last = self._bookmark_s < math.inf and last_s > WAIT_S_MIN
         return min(self._bookmark_s, last_s if has_last else left_s)
 
-    async def _lines(self, watcher: _Watcher) -> AsyncGenerator[bytes | ApiReply, None]:
+    async def _lines(self, watcher: _Watcher) -> AsyncGenerator[bytes | ApiReply]:
         now_s = asyncio.get_running_loop().time
         end_s = now_s() + float(watcher.request.query["timeoutSeconds"])
         while True:
@@ -360,7 +360,7 @@ class DirectTransport:
         return await _to_response(reply)
 
     @asynccontextmanager
-    async def stream(self, path: str, query: Query) -> AsyncIterator["_Lines"]:
+    async def stream(self, path: str, query: Query) -> AsyncIterator[_Lines]:
         """Open a watch."""
         request = ReceivedRequest(method="GET", path=path, query=dict(query))
         self._api.requests.append(request)
@@ -375,9 +375,7 @@ class DirectTransport:
 
 
 class _Lines:
-    def __init__(
-        self, lines: AsyncGenerator[bytes | ApiReply, None], response: ApiResponse
-    ) -> None:
+    def __init__(self, lines: AsyncGenerator[bytes | ApiReply], response: ApiResponse) -> None:
         self.status = response.status
         self.retry_after = response.retry_after
         self._lines = lines
@@ -390,11 +388,11 @@ class _Lines:
         return line
 
 
-async def _scripted(reply: ApiReply) -> AsyncGenerator[bytes | ApiReply, None]:
+async def _scripted(reply: ApiReply) -> AsyncGenerator[bytes | ApiReply]:
     yield reply
 
 
-async def _once(body: bytes) -> AsyncGenerator[bytes | ApiReply, None]:
+async def _once(body: bytes) -> AsyncGenerator[bytes | ApiReply]:
     yield body
 
 

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Iterator, Mapping, Sequence
 from contextlib import contextmanager
-from typing import Any, Final, Generic, Never, TypeVar
+from typing import Any, Final, Never
 
 import msgspec
 from msgspec.structs import replace
@@ -52,8 +52,6 @@ from tests.support.fakes.object_store import (
 )
 from tests.support.fakes.written_keys import note_keys, note_own_pod
 
-T = TypeVar("T")
-
 EVENTS: Final = ("", "events")
 LEASE_RESOURCE: Final = ("coordination.k8s.io", "leases")
 CONFIG_MAP_RESOURCE: Final = ("", "configmaps")
@@ -68,7 +66,7 @@ class MemoryCluster:
     def __init__(self, store: ObjectStore) -> None:
         self.store = store
 
-    async def follow(
+    async def follow[T](
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS
     ) -> Never:
         informer = _Informer(kind, deliver, scope)
@@ -86,7 +84,7 @@ class MemoryCluster:
         finally:
             self.store.listeners.remove(changes.put_nowait)
 
-    async def read(self, kind: TypedResource[T], name: str, *, namespace: str = "") -> T:
+    async def read[T](self, kind: TypedResource[T], name: str, *, namespace: str = "") -> T:
         target = ObjectRef(resource=kind.resource, name=name, namespace=namespace)
         if _resource_of(target) not in self.store.objects:
             raise NotServedError(f"{kind.resource.name} are not served")
@@ -258,7 +256,7 @@ class MemoryCluster:
         return decode_scale(_raw(stored))
 
 
-class _Informer(Generic[T]):
+class _Informer[T]:
     """Converts store changes into informer events of one kind."""
 
     def __init__(self, kind: TypedResource[T], deliver: EventHandler[T], scope: WatchScope) -> None:

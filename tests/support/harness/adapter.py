@@ -123,7 +123,7 @@ class FakeAuthApi:
 
 class RunningAdapter:
     def __init__(
-        self, server: AdapterServer, endpoints: Listeners, log: CapturedLog, pki: "Pki"
+        self, server: AdapterServer, endpoints: Listeners, log: CapturedLog, pki: Pki
     ) -> None:
         assert endpoints.pages is not None
         self.server = server

@@ -130,5 +130,5 @@ def _is_healthy(url: str) -> bool:
     try:
         with urllib.request.urlopen(url, timeout=PROBE_TIMEOUT_S) as response:
             return b"true" in response.read()
-    except (OSError, urllib.error.URLError):
+    except OSError, urllib.error.URLError:
         return False

@@ -4,7 +4,7 @@ import asyncio
 import time
 from collections.abc import AsyncIterator, Callable, Coroutine, Mapping, Sequence
 from contextlib import asynccontextmanager
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -29,7 +29,6 @@ from tests.support.fakes.memory_cluster import MemoryCluster
 from tests.support.fakes.object_store import Object, ObjectStore
 from tests.support.harness.loopback import CapturedLog, RawResponse, call
 
-T = TypeVar("T")
 TIMEOUT_S: Final = 20.0
 """Long enough for a machine that is busy with other tests."""
 NODES, PODS, EVENTS, QUOTAS = ("", "nodes"), ("", "pods"), ("", "events"), ("", "resourcequotas")
@@ -39,7 +38,7 @@ PHASE = "hami.io/bind-phase"
 SCHEDULER = "hami-scheduler"
 
 
-def run(work: Coroutine[Any, Any, T]) -> T:
+def run[T](work: Coroutine[Any, Any, T]) -> T:
     """Run a test on the real loop: sockets do not wait in virtual time."""
     return asyncio.run(asyncio.wait_for(work, 30))
 

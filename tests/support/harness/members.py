@@ -138,7 +138,7 @@ class FleetMember:
     """A member's controller, store and application state."""
 
     def __init__(
-        self, fleet: "MemberFleet", index: int | None, *, name: str = "", offset_s: float = 0.0
+        self, fleet: MemberFleet, index: int | None, *, name: str = "", offset_s: float = 0.0
     ) -> None:
         self.name = name or f"chat-{(index or 1) - 1}"
         self.wall_clock = LoopWallClock(offset_s)

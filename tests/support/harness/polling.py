@@ -2,15 +2,13 @@
 
 import time
 from collections.abc import Callable
-from typing import Final, TypeVar
-
-T = TypeVar("T")
+from typing import Final
 
 TIMEOUT_S: Final = 60.0
 POLL_S: Final = 0.1
 
 
-def eventually(
+def eventually[T](
     poll: Callable[[], T], condition: Callable[[T], bool], *, timeout_s: float = TIMEOUT_S
 ) -> T:
     """Poll until the value satisfies the condition and return it, or fail at the timeout."""
@@ -21,7 +19,7 @@ def eventually(
     return value
 
 
-def consistently(poll: Callable[[], T], condition: Callable[[T], bool], *, for_s: float) -> T:
+def consistently[T](poll: Callable[[], T], condition: Callable[[T], bool], *, for_s: float) -> T:
     """Assert that the condition holds for `for_s` seconds, and return the last value."""
     end_s = time.monotonic() + for_s
     while True:

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
 from itertools import pairwise
 from pathlib import Path
-from typing import Any, Final, Protocol, TypeAlias, TypeVar
+from typing import Any, Final, Protocol, TypeAlias
 
 import msgspec
 
@@ -26,8 +26,6 @@ from springtide.replicas.store import (
     Store,
     StoreEvent,
 )
-
-T = TypeVar("T", bound=StoreEvent)
 
 POLLS: Final = 200
 FREE: Final = LockRead(ABSENT)
@@ -138,10 +136,10 @@ class StoreEvents:
         """The current position, for use as `since`."""
         return len(self.received)
 
-    def all(self, kind: type[T], *, since: int = 0) -> list[T]:
+    def all[T: StoreEvent](self, kind: type[T], *, since: int = 0) -> list[T]:
         return [event for event in self.received[since:] if isinstance(event, kind)]
 
-    async def wait_for(
+    async def wait_for[T: StoreEvent](
         self, kind: type[T], condition: Callable[[T], bool] = lambda _: True, *, since: int = 0
     ) -> T:
         """Wait for the first matching event after a mark."""
@@ -154,7 +152,9 @@ class StoreEvents:
         assert first is not None
         return first
 
-    async def wait_for_latest(self, kind: type[T], condition: Callable[[T], bool]) -> T:
+    async def wait_for_latest[T: StoreEvent](
+        self, kind: type[T], condition: Callable[[T], bool]
+    ) -> T:
         """Wait until the latest event of a kind matches."""
 
         def latest_matches() -> bool:

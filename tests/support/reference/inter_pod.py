@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from functools import partial
-from typing import TypeVar
 
 from springtide.base.selectors import LabelSelector
 from springtide.model.node import Node
@@ -13,7 +12,6 @@ Status = tuple[str, bool, tuple[str, ...]]
 Namespaces = Mapping[str, Mapping[str, str]]
 Domain = tuple[str, str]
 """A label's key and value."""
-T = TypeVar("T")
 
 
 class InterPodInput:
@@ -42,7 +40,7 @@ class InterPodInput:
         """Return the pods on a node."""
         return self._pods_by_node.get(node.name, [])
 
-    def cached(self, key: object, compute: Callable[[], T]) -> T:
+    def cached[T](self, key: object, compute: Callable[[], T]) -> T:
         if key not in self._cache:
             self._cache[key] = compute()
         return self._cache[key]  # type: ignore[return-value]  # made under the same key

@@ -42,7 +42,7 @@ def _waiting(reason: str, message: str = "") -> Object:
 class PodWorker:
     """Keeps the state of one pod's containers, and derives the pod's status from it."""
 
-    def __init__(self, kubelet: "Kubelet", pod: Object) -> None:
+    def __init__(self, kubelet: Kubelet, pod: Object) -> None:
         self._kubelet = kubelet
         self.pod = pod
         self.is_stopping = False

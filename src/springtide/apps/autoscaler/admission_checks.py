@@ -1,7 +1,7 @@
 """Finds out whether Kueue passes the label of a booking on to the pods of its job."""
 
 from collections.abc import Callable, Iterable
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -13,8 +13,6 @@ from springtide.edge.cluster import NotFoundError, NotServedError, TypedResource
 from springtide.model.capacity_request import ProvisioningRequest
 from springtide.wire.k8s.api_resources import ApiResource
 from springtide.wire.k8s.kueue.provisioning import config_name, selected_details
-
-T = TypeVar("T")
 
 AGE_S_MAX: Final = 60.0
 """A check is read again after this long."""
@@ -59,7 +57,7 @@ class AdmissionChecks:
             return Steering(obstacle=f"its AdmissionCheck cannot be read ({error})")
         return Steering(selects_label=selected.get(BOOKING_LABEL) == BOOKING_LABEL)
 
-    async def _read(self, kind: str, name: str, decode: Callable[[msgspec.Raw], T]) -> T:
+    async def _read[T](self, kind: str, name: str, decode: Callable[[msgspec.Raw], T]) -> T:
         def resource(version: str) -> TypedResource[T]:
             plural, group = f"{kind.lower()}s", kueue_keys.GROUP
             api = ApiResource(kind=kind, plural=plural, group=group, versions=(version,))
@@ -67,7 +65,7 @@ class AdmissionChecks:
 
         try:
             return await self._context.cluster.read(resource("v1beta2"), name)
-        except (NotFoundError, NotServedError):
+        except NotFoundError, NotServedError:
             return await self._context.cluster.read(resource("v1beta1"), name)
 
 

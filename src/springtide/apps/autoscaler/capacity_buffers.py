@@ -416,7 +416,7 @@ class CapacityBuffers:
         )
         try:
             await self._context.cluster.patch_status(target, status)
-        except (ConflictError, NotFoundError):
+        except ConflictError, NotFoundError:
             pass  # The watch is about to show what has happened.
         except ClusterError as error:
             self._report(error)

@@ -1,14 +1,12 @@
 """The client and the provider of a dry run. They refuse writes, in case a caller forgets to ask."""
 
 from collections.abc import Mapping, Sequence
-from typing import Final, Never, TypeVar, cast
+from typing import Final, Never, cast
 
 from springtide.edge.cluster import Cluster
 from springtide.edge.providers.port import CompanionProvider, NodeGroupProvider
 from springtide.model.node import Node
 from springtide.model.provider import ProviderGroup
-
-ClusterT = TypeVar("ClusterT", bound=Cluster)
 
 _READS: Final = frozenset(
     {"discover", "follow", "list_objects", "read", "read_lease", "read_scale"}
@@ -23,7 +21,7 @@ class DryRunWriteError(AssertionError):
         super().__init__(f"A dry run has tried to write: {call}.")
 
 
-def read_only_cluster(cluster: ClusterT) -> ClusterT:
+def read_only_cluster[ClusterT: Cluster](cluster: ClusterT) -> ClusterT:
     return cast("ClusterT", _ReadOnlyCluster(cluster))
 
 

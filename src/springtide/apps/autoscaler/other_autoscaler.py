@@ -166,7 +166,7 @@ class OtherAutoscalerGuard:
             stored = await self._context.cluster.read(
                 CONFIG_MAP, STATUS_CONFIG_MAP, namespace=namespace
             )
-        except (NotFoundError, ForbiddenError):
+        except NotFoundError, ForbiddenError:
             return None
         text = stored.data.get(KEY, "")
         return _decode(text) if text else None
@@ -195,7 +195,7 @@ def _predates(status: AutoscalerStatus, lease: Lease) -> bool:
     try:
         written = datetime.fromisoformat(status.cluster_wide.health.last_probe_time or "")
         return (datetime.fromisoformat(lease.renewed) - written).total_seconds() > STATUS_LAG_S_MAX
-    except (ValueError, TypeError):
+    except ValueError, TypeError:
         return True
 
 

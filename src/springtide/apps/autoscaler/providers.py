@@ -17,7 +17,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, closing
 from functools import lru_cache
 from importlib.util import find_spec
 from io import BytesIO
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -52,8 +52,6 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.origin import Origin
 from springtide.wire.providers.config import GrpcConfig, KwokConfig, KwokFaults
 from springtide.wire.providers.groups import parse_seconds
-
-T = TypeVar("T")
 
 _WARNINGS_MAX: Final = 1024
 _KWOK_NAME_MAX: Final = 54
@@ -301,7 +299,7 @@ def _discovery_pairs(text: str, prefix: str) -> dict[str, str]:
     return pairs
 
 
-def _read_config(settings: ProviderSettings, schema: type[T]) -> tuple[T, Origin]:
+def _read_config[T](settings: ProviderSettings, schema: type[T]) -> tuple[T, Origin]:
     if not settings.cloud_config:
         origin = Origin(source="--cloud-config")
         return strict.read({}, schema, origin=origin), origin

@@ -285,7 +285,7 @@ class ProvisioningRequests:
         status = {"conditions": request.conditions, "provisioningClassDetails": request.details}
         try:
             await self._context.cluster.patch_status(target, msgspec.to_builtins(status))
-        except (ConflictError, NotFoundError):
+        except ConflictError, NotFoundError:
             pass  # The watch is about to show what has happened.
         except ClusterError as error:
             change.failures += 1

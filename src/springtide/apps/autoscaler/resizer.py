@@ -7,7 +7,7 @@ got. The next listing shows it.
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from itertools import islice
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -37,8 +37,6 @@ from springtide.engine.scaleup.decision import GroupScaleUp
 from springtide.engine.scaleup.events import TRIGGERED, triggered_message
 from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.provider import API_CALL_ERROR, ErrorClass, ProviderGroup, ScaleUpFailure
-
-T = TypeVar("T")
 
 PROVIDER_TIMEOUT_S: Final = 120.0
 _JOINED_ELSEWHERE: Final = (
@@ -328,7 +326,7 @@ class GroupResizer:
         return self._context.wall_clock.unix_s()
 
 
-async def call_provider(request: Awaitable[T]) -> T:
+async def call_provider[T](request: Awaitable[T]) -> T:
     """Await a provider call. Raises `ProviderError`."""
     try:
         async with asyncio.timeout(PROVIDER_TIMEOUT_S):

@@ -7,7 +7,7 @@ clears the field when an attempt fails, so a nomination to a starting node has t
 
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from msgspec.structs import replace
@@ -25,8 +25,6 @@ from springtide.engine.autoscaler.nominations import is_steerable
 from springtide.model.capacity_request import is_projected
 from springtide.model.placement_hint import HINT_ANNOTATION
 from springtide.model.pod import Pod
-
-T = TypeVar("T")
 
 WRITERS: Final = 8
 NOMINATIONS_PER_LOOP_MAX: Final = 128
@@ -137,7 +135,7 @@ class Nominator:
             self._nominations[key].current = current
 
 
-async def patch_pods(
+async def patch_pods[T](
     context: AutoscalerContext,
     changes: Sequence[tuple[Pod, T]],
     patch: Callable[[ObjectRef, T], Awaitable[object]],
@@ -152,7 +150,7 @@ async def patch_pods(
                 break
             try:
                 await patch(pod_ref(pod.namespace, pod.name, uid=pod.uid), value)
-            except (ConflictError, NotFoundError):
+            except ConflictError, NotFoundError:
                 continue
             except ClusterError as error:
                 if _ALREADY_BOUND in str(error):

@@ -90,7 +90,7 @@ class VolcanoJobs:
         try:
             data = await self._context.cluster.read(_JOBS, owner.name, namespace=group.namespace)
             decoded = decode([InputSource("the cluster", data)])
-        except (NotFoundError, NotServedError):
+        except NotFoundError, NotServedError:
             return _Projection()  # The owner is a Job of Kubernetes, or is gone.
         except SpringtideError as error:
             return self._skip(group, str(error), now_s)

@@ -57,7 +57,7 @@ def _check_fragmentation(run: TraceRun) -> Iterator[str]:
         yield f"arrival {number:,}: {frag:,.1f} milli-GPUs are fragmented, but {idle:,} are idle"
 
 
-def _check_totals(run: TraceRun, free: "_FreeCapacity", used_milli: int) -> Iterator[str]:
+def _check_totals(run: TraceRun, free: _FreeCapacity, used_milli: int) -> Iterator[str]:
     idle_milli = run.capacity.gpu_milli - used_milli
     if abs(sum(run.labels.values()) - idle_milli) > ROUNDING * run.capacity.gpu_milli:
         yield (

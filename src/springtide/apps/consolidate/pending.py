@@ -93,7 +93,7 @@ class PendingClaims:
         return not claimed.keys().isdisjoint(removed)
 
     @cached_property
-    def _spare_nodes(self) -> "SpareNodes":
+    def _spare_nodes(self) -> SpareNodes:
         from springtide.apps.consolidate.bought_again import SpareNodes  # noqa: PLC0415 - slow to load
 
         return SpareNodes(self._evaluation, self._cluster, self._moves, self._clock)

@@ -44,7 +44,7 @@ def evaluate_for_removals(
 @contextmanager
 def open_removals(
     evaluation: Evaluation, overrides: Overrides, *, now_s: float, clock: Clock
-) -> Iterator["Removals"]:
+) -> Iterator[Removals]:
     """Give the pending pods their places until the block ends. The ledger is then as it was."""
     overlay = Overlay(evaluation.state.snapshot.ledger)
     with overlay.trial():

@@ -126,7 +126,7 @@ def check_certificate(label: str, client: ClientConfig, now_s: float) -> Iterato
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     try:
         context.load_verify_locations(cadata=client.ca_bundle.decode("ascii", "ignore"))
-    except (ssl.SSLError, ValueError):
+    except ssl.SSLError, ValueError:
         remedy = "Set it to the CA that signed the serving certificate, or check cert-manager."
         yield Finding("certificates", label, "caBundle contains no valid certificate.", remedy)
         return

@@ -3,7 +3,7 @@
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
 from http import HTTPStatus
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import quote
 
 import msgspec
@@ -17,8 +17,6 @@ from springtide.edge.kube.status_errors import object_error
 from springtide.edge.kube.transport import ApiRequest
 from springtide.wire.k8s import installation
 from springtide.wire.k8s.api_resources import ApiResource
-
-T = TypeVar("T")
 
 HAMI_WEBHOOK: Final = "vgpu.hami.io"
 SCALE_TARGET: Final = "springtide.io/scale-target"
@@ -67,7 +65,7 @@ class ClusterProbes:
             return await listing
         return None
 
-    async def items(
+    async def items[T](
         self,
         resource: ApiResource,
         page_type: type[installation.ListPage[T]],
@@ -79,7 +77,7 @@ class ClusterProbes:
             return None
         return [item for page in pages for item in _decode(page, page_type).items or ()]
 
-    async def read(self, namespace: str, plural: str, name: str, body_type: type[T]) -> T | None:
+    async def read[T](self, namespace: str, plural: str, name: str, body_type: type[T]) -> T | None:
         """Return an object of the core API, or None if it is gone or forbidden."""
         path = f"/api/v1/namespaces/{quote(namespace, safe='')}/{plural}/{quote(name, safe='')}"
         with self._requiring(f"get {plural}"), suppress(errors.NotFoundError):
@@ -172,7 +170,7 @@ class ClusterProbes:
         request = ApiRequest(method="POST", path=path, body={"spec": spec})
         return (await self._send(request, installation.AccessReview)).status.allowed
 
-    async def _send(self, request: ApiRequest, response_type: type[T]) -> T:
+    async def _send[T](self, request: ApiRequest, response_type: type[T]) -> T:
         response = await self._transport.send(request)
         if response.status not in (HTTPStatus.OK, HTTPStatus.CREATED):
             raise object_error(response, request.path)
@@ -192,7 +190,7 @@ class ClusterProbes:
             self.findings.append(Finding("incomplete", permission, message, remedy))
 
 
-def _decode(body: bytes, response_type: type[T]) -> T:
+def _decode[T](body: bytes, response_type: type[T]) -> T:
     try:
         return msgspec.json.decode(body, type=response_type)
     except msgspec.DecodeError as error:

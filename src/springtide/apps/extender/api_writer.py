@@ -9,7 +9,7 @@ import asyncio
 from collections import deque
 from collections.abc import Callable, Coroutine
 from types import TracebackType
-from typing import Final, Self, TypeVar, assert_never
+from typing import Final, Self, assert_never
 
 import msgspec
 
@@ -50,8 +50,6 @@ from springtide.engine.extender import (
 )
 from springtide.model.event import RecordEvent
 from springtide.runtime.events import BACKLOG_MAX, EventRecorder
-
-T = TypeVar("T")
 
 EVENT_BATCH_S: Final = 0.25
 """Normal events are sent at this interval, because a burst costs less CPU time than single requests."""
@@ -300,7 +298,7 @@ class ApiWriter:
         change = MetadataPatch(annotations=command.annotations, labels=command.labels)
         return await self._with_timeout(self._cluster.patch(target, change))
 
-    async def _with_timeout(self, work: Coroutine[object, object, T]) -> T:
+    async def _with_timeout[T](self, work: Coroutine[object, object, T]) -> T:
         async with self._request_slots:
             try:
                 with SharedTimeout(self._limits.request_s), repeat_writes_while(self.holds_lease):

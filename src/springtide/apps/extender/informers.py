@@ -6,7 +6,7 @@ using the cache and exports the cache's age.
 
 import asyncio
 from collections.abc import Callable
-from typing import Final, Never, Protocol, TypeVar, assert_never
+from typing import Final, Never, Protocol, assert_never
 
 import msgspec
 
@@ -41,8 +41,6 @@ from springtide.wire.k8s import DecodeCache, decode_node, decode_pod
 from springtide.wire.k8s.decode_cache import decode_typed
 from springtide.wire.k8s.disruption import PodDisruptionBudget, to_budget
 from springtide.wire.k8s.resource_quotas import ResourceQuota, to_quota
-
-T = TypeVar("T")
 
 TICK_S: Final = 1.0
 _BUDGET: Final = msgspec.json.Decoder(PodDisruptionBudget)
@@ -174,7 +172,7 @@ class ExtenderInformers:
         kind = TypedResource(BUDGETS, lambda raw: to_budget(decode_typed(raw, _BUDGET)))
         await self._watch("budgets", kind, on_update, on_delete)
 
-    async def _watch(
+    async def _watch[T](
         self,
         name: str,
         kind: TypedResource[T],
@@ -200,7 +198,7 @@ class ExtenderInformers:
 
         await self._cluster.follow(kind, deliver)
 
-    def _update_status(self, status: WatchStatus, event: InformerEvent[T]) -> None:
+    def _update_status[T](self, status: WatchStatus, event: InformerEvent[T]) -> None:
         status.update(event)
         if not isinstance(event, Interrupted):
             self.last_event_s[status.name] = self._clock.monotonic_s()

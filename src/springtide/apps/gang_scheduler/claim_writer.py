@@ -9,7 +9,7 @@ from collections.abc import Awaitable, Callable, Collection, Container, Iterable
 from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -33,8 +33,6 @@ from springtide.wire.k8s.api_resources import ApiResource
 from springtide.wire.k8s.claim_patches import CLAIM_FINALIZER, Json
 
 CONFLICTS_MAX: Final = 5
-
-PatchT = TypeVar("PatchT")
 
 
 class PreBindError(SpringtideError):
@@ -251,7 +249,7 @@ class ClaimWriter:
         before = await self._update(RESOURCE_CLAIMS, key, change, write, stored)
         return {**before, "metadata": {**before["metadata"], **written}}
 
-    async def _update(
+    async def _update[PatchT](
         self,
         resource: ApiResource,
         key: str,

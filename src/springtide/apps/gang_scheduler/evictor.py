@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from msgspec.structs import replace
 
@@ -24,9 +24,6 @@ from springtide.model.gang_job import Eviction, EvictionReason, Job
 from springtide.model.pod import Pod
 from springtide.state.gang_policies.fatal_evictions import VictimOwners
 from springtide.wire.k8s.job_tracking import TrackedPod
-
-T = TypeVar("T")
-R = TypeVar("R")
 
 REQUESTS_MAX: Final = 64
 """The requests in flight for all evictions. Ranks that save together need their SIGTERM together."""
@@ -118,7 +115,9 @@ class Evictor:
             note(eviction)
         self.evicted.add((pod.uid, eviction.is_forced))
 
-    async def _each(self, request: Callable[[T], Awaitable[R]], items: Iterable[T]) -> list[R]:
+    async def _each[T, R](
+        self, request: Callable[[T], Awaitable[R]], items: Iterable[T]
+    ) -> list[R]:
         """Send a request for each item. Raise the first error only once all have ended."""
 
         async def send(item: T) -> R:

@@ -125,7 +125,7 @@ async def _update(
         target = replace(ref_of(pod), version=stored.metadata.resource_version)
         try:
             await context.cluster.patch_object(target, patch)
-        except (ConflictError, NotFoundError):
+        except ConflictError, NotFoundError:
             stored = await read_pod(context, pod)
         else:
             return

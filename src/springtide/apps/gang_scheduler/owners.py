@@ -51,7 +51,7 @@ async def read_owner(
                 obj: dict[str, Any] = await context.cluster.read(
                     kind, owner.name, namespace=namespace
                 )
-            except (NotFoundError, NotServedError):
+            except NotFoundError, NotServedError:
                 continue
             if owner.uid in {"", obj["metadata"]["uid"]}:
                 return obj

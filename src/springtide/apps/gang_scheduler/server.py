@@ -5,7 +5,7 @@ import math
 from collections.abc import Awaitable, Callable, Mapping
 from contextlib import nullcontext, suppress
 from functools import partial
-from typing import Any, Final, Never, TypeVar
+from typing import Any, Final, Never
 
 import msgspec
 from msgspec.structs import replace
@@ -27,8 +27,6 @@ from springtide.runtime.leader_election import (
 from springtide.runtime.service import Service
 from springtide.wire import volcano
 from springtide.wire.openapi import Content, Endpoint
-
-ControllerT = TypeVar("ControllerT", bound=GangController)
 
 BODY_LIMITS: Final = BodyLimits(size_max=256 << 20, time_s_max=30)
 SILENCE_S_MAX: Final = 60.0
@@ -122,7 +120,7 @@ def volcano_service(context: GangContext) -> Service:
     )
 
 
-async def _stop(runner: ControllerRunner[ControllerT]) -> None:
+async def _stop[ControllerT: GangController](runner: ControllerRunner[ControllerT]) -> None:
     """Leave no gang partly bound or partly evicted."""
     if (controller := runner.controller) is not None:
         with suppress(TimeoutError):
@@ -133,7 +131,7 @@ async def _stop(runner: ControllerRunner[ControllerT]) -> None:
     await runner.stop()
 
 
-def _create_runner(
+def _create_runner[ControllerT: GangController](
     context: GangContext,
     elector: Callable[[LeadershipCallback], LeaderElector],
     controller: Callable[[GangContext], ControllerT],

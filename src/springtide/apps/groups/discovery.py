@@ -1,7 +1,5 @@
 """Builds a `NodeGroups` document from the nodes and pool definitions of an input."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property

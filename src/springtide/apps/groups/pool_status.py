@@ -1,7 +1,5 @@
 """Matches the status of pools, and Cluster Autoscaler's status for them, to node groups."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import TYPE_CHECKING
 

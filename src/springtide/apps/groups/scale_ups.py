@@ -321,12 +321,12 @@ class _Autoscaler:
             if count > 1 and (requested := self._requested([status], size)):
                 yield f"{status.pool_name} ({size} → {size + requested})"
 
-    def _requested(self, statuses: Sequence["GroupStatus"], size: int) -> int:
+    def _requested(self, statuses: Sequence[GroupStatus], size: int) -> int:
         if self._is_stale or all(status.scale_up.status != "InProgress" for status in statuses):
             return 0
         return max(0, sum(status.health.cloud_provider_target for status in statuses) - size)
 
-    def _written_s(self, document: "AutoscalerStatus") -> float:
+    def _written_s(self, document: AutoscalerStatus) -> float:
         return max(self._now_s, parse_timestamp(document.cluster_wide.health.last_probe_time))
 
     @cached_property
@@ -344,5 +344,5 @@ class _Autoscaler:
         return bool(dated) and all(is_stale(item, self._now_s) for item in dated)
 
     @cached_property
-    def _documents(self) -> list["AutoscalerStatus"]:
+    def _documents(self) -> list[AutoscalerStatus]:
         return autoscaler_statuses(self._decoded)

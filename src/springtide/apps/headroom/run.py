@@ -84,7 +84,7 @@ def run(
         queues = _queue_headroom(quotas, state, sources, jobs)
         results, rooms = list(map(queues.within_queues, results)), tuple(queues.rooms())
         first_uids = (gang.pods[0].uid for gang in snapshot.gangs)
-        gangs = tuple(map(queues.with_hold, gangs, first_uids))
+        gangs = tuple(map(queues.with_hold, gangs, first_uids, strict=False))
     _log_results(results, onlooker.tell)
     queried = [query.pod for query in selected.queries if query.source != "Ladder"]
     bound = {pod.uid: pod for pod in found.pods if pod.node_name}
@@ -125,7 +125,7 @@ def _buffer_notes(decoded: DecodedInput) -> Iterator[str]:
         yield f"The room of a CapacityBuffer counts as free, because any pod may take it: {join_truncated(names)}."
 
 
-def _queue_quotas(decoded: DecodedInput, state: AdmittedState) -> "QueueQuotas | None":
+def _queue_quotas(decoded: DecodedInput, state: AdmittedState) -> QueueQuotas | None:
     if not (decoded.queues or decoded.kueue):
         return None
     # Imported late to keep start-up fast.
@@ -135,8 +135,8 @@ def _queue_quotas(decoded: DecodedInput, state: AdmittedState) -> "QueueQuotas |
 
 
 def _queue_headroom(
-    quotas: "QueueQuotas", state: AdmittedState, sources: QuerySources, jobs: "PolicyJobs | None"
-) -> "QueueHeadroom":
+    quotas: QueueQuotas, state: AdmittedState, sources: QuerySources, jobs: PolicyJobs | None
+) -> QueueHeadroom:
     from springtide.apps.headroom.queues import QueueHeadroom  # noqa: PLC0415 - as above
 
     def count(query: HeadroomQuery) -> int:
@@ -149,7 +149,7 @@ def _queue_headroom(
     return QueueHeadroom(quotas, state, [query for query in ladder if query.portion == "1"], count)
 
 
-def _within_policy(result: HeadroomResult, jobs: "PolicyJobs | None") -> HeadroomResult:
+def _within_policy(result: HeadroomResult, jobs: PolicyJobs | None) -> HeadroomResult:
     if jobs is None or result.headroom is None:
         return result
     return replace(result, headroom=jobs.limit_headroom(result.query.pod, result.headroom))

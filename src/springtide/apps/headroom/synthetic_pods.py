@@ -47,7 +47,7 @@ class SyntheticPodContext(msgspec.Struct, frozen=True, kw_only=True):
         """Return the selector of device models; by default HAMi's rules apply to every pod."""
         return self.device_models or DeviceModelSelector(DecodedInput(), self.families, "hami")
 
-    def without_hami(self) -> "SyntheticPodContext":
+    def without_hami(self) -> SyntheticPodContext:
         """Return the settings for pods that stay with the default scheduler."""
         if not self.selector.managed and not self.types:
             return self

@@ -89,7 +89,7 @@ class SolvedPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     plan: ScaleUpPlan
     solver: PlanSolver
-    jobs: "PolicyJobs | None"
+    jobs: PolicyJobs | None
 
     def problems_of(self, pods: Sequence[Pod]) -> Iterator[InputProblem]:
         """Yield what may keep these pods from starting although the plan places them."""
@@ -163,9 +163,9 @@ def recommend(
     *,
     clock: Clock,
     asked: Sequence[Pod] | None = None,
-    overrides: "Overrides | None" = None,
+    overrides: Overrides | None = None,
     packed: ScaleUpPlan | None = None,
-) -> "Moves | None":
+) -> Moves | None:
     """Return the moves that come before purchases, or None if none can help the `asked` pods.
 
     `packed` is the packing of all pending pods, if the caller has it.

@@ -7,7 +7,6 @@ original profiles.
 
 import asyncio
 from collections.abc import Callable, Mapping
-from typing import TypeVar
 
 from springtide.apps.simulation.sessions import (
     ServiceResponse,
@@ -22,8 +21,6 @@ from springtide.engine.simulation.stateless import LiveUsage
 from springtide.model.device_profile import DeviceProfile
 from springtide.state.registry import DeviceConfig, PlacementPolicies
 from springtide.wire.extender.json_scanner import Buffer
-
-T = TypeVar("T")
 
 ContextFactory = Callable[[tuple[DeviceProfile, ...]], SimulationContext]
 

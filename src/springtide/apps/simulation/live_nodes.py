@@ -7,7 +7,7 @@ the live scheduler's own bookkeeping as a follower, so both agree on device heal
 import asyncio
 import threading
 from collections.abc import Callable, Iterable
-from typing import Final, Never, Protocol, TypeVar
+from typing import Final, Never, Protocol
 
 from springtide.base.clock import WallClock
 from springtide.edge.cluster import (
@@ -33,15 +33,13 @@ from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
 from springtide.wire.k8s import DecodeCache, decode_node, decode_pod
 
-T = TypeVar("T")
-
 TICK_S: Final = 1.0
 
 
 class Watcher(Protocol):
     """The read-only part of a cluster client."""
 
-    async def follow(self, kind: TypedResource[T], deliver: EventHandler[T]) -> Never:
+    async def follow[T](self, kind: TypedResource[T], deliver: EventHandler[T]) -> Never:
         """List and watch one kind until cancelled."""
         ...
 
@@ -137,7 +135,7 @@ class LiveNodeCache:
         elif isinstance(change, Deleted):
             self._scheduler.delete_pod(change.uid, now_s=self._now_s())
 
-    async def _watch(
+    async def _watch[T](
         self, kind: TypedResource[T], apply: Callable[[InformerEvent[T]], None]
     ) -> Never:
         name = kind.resource.plural
@@ -152,7 +150,7 @@ class LiveNodeCache:
 
         await self._watcher.follow(kind, on_event)
 
-    def _track_status(self, kind: str, change: InformerEvent[T]) -> None:
+    def _track_status[T](self, kind: str, change: InformerEvent[T]) -> None:
         self._statuses[kind].update(change)
         if all(status.is_synced for status in self._statuses.values()):
             self.synced.set()

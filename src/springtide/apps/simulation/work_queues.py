@@ -8,11 +8,9 @@ still runs within milliseconds. Add replicas to use more cores.
 import asyncio
 from collections.abc import Callable
 from concurrent.futures import Future, ThreadPoolExecutor
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from springtide.base.errors import SpringtideError
-
-T = TypeVar("T")
 
 RETRY_S: Final = 1.0
 """`Retry-After` for a full queue."""
@@ -31,7 +29,7 @@ class WorkQueue:
         self.name = name
         self.in_flight = 0
 
-    async def run(self, work: Callable[[], T], *, is_internal: bool = False) -> T:
+    async def run[T](self, work: Callable[[], T], *, is_internal: bool = False) -> T:
         """Run `work` on the thread. Raises `QueueFullError`, unless `is_internal`.
 
         Work that is cancelled while queued never starts. Work that has started runs to completion

@@ -52,5 +52,5 @@ def _pods_differ(before: bytes, after: bytes) -> bool:
     cache = DecodeCache()
     try:
         return decode_pod(before, cache) != decode_pod(after, cache)
-    except (SpringtideError, MsgspecError):
+    except SpringtideError, MsgspecError:
         return True

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
-from msgspec.structs import asdict
+from msgspec.structs import asdict, replace
 
 from springtide.apps.usage.accounts import Holder, NodeAccount
 from springtide.apps.usage.cards import Card
@@ -110,7 +110,7 @@ def _with_findings(node: NodeCells, account: NodeAccount) -> NodeCells:
         return node
     # The samples may show a pod on another device than the one that was guessed.
     devices = [card.cell for card in account.cards]
-    return NodeFindings(**asdict(node) | {"devices": devices}, findings=findings)
+    return NodeFindings(**asdict(replace(node, devices=devices)), findings=findings)
 
 
 def _holder(holder: Holder, card: Card) -> HolderFinding:

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import suppress
 from math import inf
-from typing import Final, Never, TypeVar
+from typing import Final, Never
 
 import msgspec
 from msgspec.structs import replace
@@ -29,8 +29,6 @@ HEARTBEAT_S: Final = 5.0
 """The page treats a longer silence as a lost connection."""
 ANSWER_AGE_S: Final = 60.0
 """Answers count in minutes."""
-
-T = TypeVar("T")
 
 
 class ReportFeed:
@@ -110,7 +108,7 @@ class ReportFeed:
         self._is_closed = True
         self._changed.set()
 
-    async def what_if(self, compute: Callable[[DecodedInput], T]) -> T:
+    async def what_if[T](self, compute: Callable[[DecodedInput], T]) -> T:
         """Run a function of the latest input in a thread, one at a time."""
         async with self._what_if_lock:
             return await asyncio.to_thread(compute, self._decoded)

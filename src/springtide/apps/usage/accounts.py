@@ -117,7 +117,9 @@ def node_account(evidence: NodeEvidence, *, selection: PodFilter | None) -> Node
     for row in models.values():
         totals.add(row)
     usage = NodeUsage(
-        **msgspec.structs.asdict(totals.usage(node.name)) | {"price": evidence.price},
+        **msgspec.structs.asdict(
+            msgspec.structs.replace(totals.usage(node.name), price=evidence.price)
+        ),
         group=node.group,
         models=tuple(models),
         status=node.status,

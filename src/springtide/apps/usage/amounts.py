@@ -32,7 +32,7 @@ class Amount(msgspec.Struct, gc=False):
         else:
             self.price += devices * unit_price
 
-    def add(self, other: "Amount") -> None:
+    def add(self, other: Amount) -> None:
         self.devices += other.devices
         self.unpriced += other.unpriced
         self.price += other.price
@@ -71,7 +71,7 @@ class Totals(msgspec.Struct, gc=False):
     memory_mib: int = 0
     memory_allocated_mib: int = 0
 
-    def add(self, other: "Totals") -> None:
+    def add(self, other: Totals) -> None:
         for state, amount in other.states.items():
             self.states[state].add(amount)
         self.memory_mib += other.memory_mib
@@ -130,7 +130,7 @@ class Charge(Amount, gc=False):
     models: frozenset[str] = frozenset()
     wasted: Amount = msgspec.field(default_factory=Amount)
 
-    def merge(self, other: "Charge") -> None:
+    def merge(self, other: Charge) -> None:
         self.add(other)
         if other.wasted.devices:
             self.wasted.add(other.wasted)

@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from typing import Final, TypeVar
+from typing import Final
 
 from springtide.apps.headroom.pools import NO_GROUP
 from springtide.apps.usage.accounts import Holder, NodeAccount
@@ -10,11 +10,10 @@ from springtide.apps.usage.amounts import Amount, total
 from springtide.apps.usage.report import CardState, Cost, DoubtItem, WasteItem, WasteKind
 from springtide.state.reporting.text import pluralize_is
 
-_ItemT = TypeVar("_ItemT", WasteItem, DoubtItem)
 _CONSOLIDATE: Final = "Run `springtide consolidate`."
 
 
-def ranked(items: Iterable[_ItemT]) -> tuple[_ItemT, ...]:
+def ranked[ItemT: (WasteItem, DoubtItem)](items: Iterable[ItemT]) -> tuple[ItemT, ...]:
     """Return the items by their known cost, and then by their number of devices."""
     return tuple(
         sorted(items, key=lambda item: (-item.cost.monthly_price, -item.cost.devices, item.owner))

@@ -57,7 +57,7 @@ def failing_jobs(
     return tuple(sorted(failing, key=_most_devices_first))
 
 
-def _fails(diagnosis: "Diagnosis") -> bool:
+def _fails(diagnosis: Diagnosis) -> bool:
     if diagnosis.stall or diagnosis.cause.verdict is Verdict.NEVER:
         return True
     # A missed progress deadline is not enough: many models load for longer than its default.

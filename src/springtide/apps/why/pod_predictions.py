@@ -186,7 +186,7 @@ class PodPredictions:
         verdicts = circular_waits(self._question, jobs)
         return {pod.key: verdict for verdict in verdicts for pod in by_job[verdict.job]}
 
-    def _plans_by_pod(self) -> "dict[str, JobPlan]":
+    def _plans_by_pod(self) -> dict[str, JobPlan]:
         """A pod that fits alone may not fit beside the others. A plan says which do."""
         together = [job.pods for job in self._question.jobs]
         together += ((pod,) for pod in self._lone_new_pods())
@@ -207,7 +207,7 @@ class PodPredictions:
             return []
         return [pod for pod in question.new_pods if pod.key not in question.job_pods]
 
-    def _gang_forecast(self) -> "ForecastAnswers | None":
+    def _gang_forecast(self) -> ForecastAnswers | None:
         forecast = self._evaluation.gang_forecast
         if not (forecast.pods or forecast.evicted_for or forecast.evictions):
             return None

@@ -107,7 +107,7 @@ class Question:
         return not self.request.knows_jobs or self.evaluation.steps.autoscalers.is_known(group)
 
     @cached_property
-    def planner(self) -> "JobPlanner":
+    def planner(self) -> JobPlanner:
         from springtide.apps.why.causes.job_plan import JobPlanner  # noqa: PLC0415 - slow to load
 
         plan = self.request.plan

@@ -23,7 +23,7 @@ class WhyRequest(msgspec.Struct, frozen=True, kw_only=True):
     """False for an input without workloads and queues, in which every name is a pod's."""
     jobs: tuple[SelectedJob, ...] = ()
     """More jobs to give a verdict. Their unscheduled pods must be among those that are selected."""
-    plan: "SolvedPlan | None" = None
+    plan: SolvedPlan | None = None
     """A reliable plan for the same pending pods, which the verdicts then do not compute again."""
     waiting_max: int = 0
     """How many of the cluster's waiting jobs get a verdict, if nothing is selected."""

@@ -50,7 +50,7 @@ class Requirement(Struct, frozen=True, kw_only=True):
 
     def matches(self, labels: Mapping[str, str]) -> bool:
         value = labels.get(self.key)
-        # On Python 3.11, reading a member of an enum takes longer than the rest of this method.
+        # Reading a member of an enum is slow for a method that is called this often.
         if self.operator in NEEDS_VALUE:
             return value in self.values
         if self.operator in _EXCLUDES_VALUE:

@@ -1,7 +1,5 @@
 """Parameter types of `springtide bench`: policies, traces, seed ranges and image paths."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from typing import TYPE_CHECKING, Final

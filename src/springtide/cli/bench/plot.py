@@ -73,7 +73,7 @@ def render(bands: Sequence[PolicyBands], *, image_format: str) -> bytes:
     return _EXCESS_DIGITS.sub(rb"\1", file.getvalue()) if image_format == "svg" else file.getvalue()
 
 
-def _figure(bands: Sequence[PolicyBands]) -> "Figure":
+def _figure(bands: Sequence[PolicyBands]) -> Figure:
     # Avoid pyplot, which probes for a GUI backend.
     from matplotlib.figure import Figure  # noqa: PLC0415 - optional
 
@@ -110,7 +110,7 @@ def _line_style(number: int) -> dict[str, Any]:
     }
 
 
-def _curve(axes: "Axes", band: Band, style: dict[str, Any], *, first: int = 0) -> None:
+def _curve(axes: Axes, band: Band, style: dict[str, Any], *, first: int = 0) -> None:
     # Interpolate across arrival levels without a sample.
     levels = np.flatnonzero(np.isfinite(band.mean))
     levels = levels[levels >= first]
@@ -122,7 +122,7 @@ def _curve(axes: "Axes", band: Band, style: dict[str, Any], *, first: int = 0) -
         )
 
 
-def _label_axes(axes: "Axes", title: str, unit: str) -> None:
+def _label_axes(axes: Axes, title: str, unit: str) -> None:
     axes.set_title(escape_controls(title), parse_math=False)
     axes.set_xlabel("cumulative demand, % of all GPUs")
     axes.set_ylabel(unit)

@@ -1,10 +1,8 @@
 """Options of `springtide extender`: HAMi's flags, as its chart passes them, and our own."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -12,8 +10,6 @@ from springtide.cli.extender.device_flags import RESOURCE_FLAGS, TOPOLOGY_FLAG
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import DurationParam, connection_options
 from springtide.cli.syntax import BoolParam, option
-
-ResultT = TypeVar("ResultT")
 
 HELP: Final = """Run the scheduler extender and admission webhook, as a replacement for HAMi's scheduler.
 
@@ -229,7 +225,7 @@ IGNORED_SWITCHES: Final = (
 )  # fmt: skip
 
 
-def extender_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def extender_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     text = "Ignored; accepted for compatibility with HAMi."
     accepted = [_hidden(name, text) for name in IGNORED_FLAGS]
     switches = [_hidden(name, text, is_switch=True) for name in IGNORED_SWITCHES]

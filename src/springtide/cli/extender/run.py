@@ -6,7 +6,7 @@ import socket
 import sys
 from collections.abc import Mapping
 from functools import partial
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, NamedTuple
 
 import msgspec
 import uvloop
@@ -43,8 +43,6 @@ from springtide.wire.config.extender import (
 )
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.origin import Origin
-
-PartT = TypeVar("PartT", bound=msgspec.Struct)
 
 COMMAND_LINE: Final = "the command line"
 _FIELDS: Final = {
@@ -196,7 +194,9 @@ def _tls(tls: TlsEntry, options: Mapping[str, Any]) -> TlsEntry:
     return _override(tls, options, names)
 
 
-def _override(part: PartT, options: Mapping[str, Any], names: Mapping[str, str]) -> PartT:
+def _override[PartT: msgspec.Struct](
+    part: PartT, options: Mapping[str, Any], names: Mapping[str, str]
+) -> PartT:
     overrides = {field: options[name] for name, field in names.items() if name in options}
     return msgspec.structs.replace(part, **overrides)
 

@@ -129,7 +129,7 @@ def table(
         is_header = has_headers and number == 0
         tints = [(colours or {}).get(cell) for cell in row[:count]]
         tints[0] = tints[0] or first_colour
-        for parts in zip_longest(*map(_wrap, row, widths), fillvalue=""):
+        for parts in zip_longest(*map(_wrap, row, widths, strict=False), fillvalue=""):
             line = _line(parts, widths, () if is_header else tints)
             lines.append(click.style(line, bold=True) if is_header else line)
         labelled = (

@@ -110,7 +110,7 @@ class ProgressLine(ProgressState):
                 shown = text
             if shown:
                 self._write(ERASE)
-        except (OSError, ValueError):
+        except OSError, ValueError:
             # The terminal was closed.
             return
 
@@ -135,7 +135,7 @@ def columns(stream: TextIO) -> int:
     """Return the current terminal width, which can change during a run."""
     try:
         width = os.get_terminal_size(stream.fileno()).columns
-    except (OSError, ValueError):
+    except OSError, ValueError:
         width = 0
     return max(WIDTH_MIN, width or WIDTH_UNKNOWN)
 

@@ -6,14 +6,12 @@ as JSON strings.
 
 import re
 from collections.abc import Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import click
 
 from springtide.base.verbosity import LogLevel, NullLogger, VerboseLogger
 from springtide.cli.output.stderr import write_error
-
-ResultT = TypeVar("ResultT")
 
 LEVEL_MAX: Final = 9
 _PLAIN: Final = r"[\w.:/@%+\[\]<>()*,-]+"
@@ -36,7 +34,7 @@ class VerbosityParam(click.ParamType[int]):
         return min(int(text), LEVEL_MAX)
 
 
-def verbose_option(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def verbose_option[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     """Add `-v`, passed to the command as `verbosity`."""
     return click.option(
         "-v",

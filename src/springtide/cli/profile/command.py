@@ -1,7 +1,7 @@
 """Options and exit codes of `springtide profile`."""
 
 from collections.abc import Callable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import click
 
@@ -17,8 +17,6 @@ from springtide.cli.options import (
     whole_cluster_options,
 )
 from springtide.cli.output.verbosity import verbose_option
-
-ResultT = TypeVar("ResultT")
 
 FORMATS: Final = ("table", "wide", "json", "yaml", "name")
 DOCUMENT_FORMATS: Final = ("yaml", "json")
@@ -69,7 +67,7 @@ def profile() -> None:
     """Capture, check and list DeviceProfiles, which describe the devices of new nodes."""
 
 
-def _input_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def _input_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     return paths_argument(filename_option(groups_option(command)))
 
 

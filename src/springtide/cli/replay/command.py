@@ -1,7 +1,5 @@
 """Options and exit codes of `springtide replay`."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 import click

@@ -1,7 +1,5 @@
 """The `springtide replicas` group. Implementations are imported lazily for a fast --help."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import click

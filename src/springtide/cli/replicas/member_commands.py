@@ -1,7 +1,5 @@
 """Commands that run or call one member. Their implementations are imported lazily."""
 
-from __future__ import annotations
-
 from typing import Final
 
 import click

@@ -1,15 +1,13 @@
 """Connection options shared by the commands that call a member."""
 
 from collections.abc import Callable
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 import click
 
 from springtide.cli.options import DurationParam
 
 DEFAULT_URL: Final = "http://127.0.0.1:9398"
-
-ResultT = TypeVar("ResultT")
 
 
 class MemberConnection(NamedTuple):
@@ -18,7 +16,7 @@ class MemberConnection(NamedTuple):
     timeout_s: float = 10.0
 
 
-def member_options(command: Callable[..., ResultT]) -> Callable[..., ResultT]:
+def member_options[ResultT](command: Callable[..., ResultT]) -> Callable[..., ResultT]:
     for option in (
         click.option(
             "--request-timeout",

@@ -42,7 +42,7 @@ def serve_cluster(
     serve: Callable[[ReportFeed, Log], Awaitable[None]],
     verbosity: int,
     *,
-    prometheus: "PrometheusReader | None",
+    prometheus: PrometheusReader | None,
 ) -> None:
     """Keep a feed current until `serve` returns."""
     options = replace(

@@ -56,7 +56,7 @@ class RemoteWhyQuery(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def query_cluster(
-    cluster: "ClusterSession", query: RemoteWhyQuery, *, reporter: Reporter
+    cluster: ClusterSession, query: RemoteWhyQuery, *, reporter: Reporter
 ) -> WhyReport | None:
     """Query the cluster's extender; return None if none responds, or if it lacks a pod."""
     # Imported late: the Kubernetes client is slow to load.
@@ -125,7 +125,7 @@ def _is_final(status: int, body: bytes) -> bool:
 def _is_report(body: bytes) -> bool:
     try:
         _REPORT.decode(body)
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         return False
     return True
 
@@ -133,7 +133,7 @@ def _is_report(body: bytes) -> bool:
 def _error_message(body: bytes) -> str:
     try:
         return _ERROR.decode(body).error
-    except (msgspec.MsgspecError, UnicodeDecodeError):
+    except msgspec.MsgspecError, UnicodeDecodeError:
         return ""
 
 

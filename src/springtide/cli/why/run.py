@@ -120,7 +120,7 @@ def _with_default_namespace(flags: WhyFlags, cluster: ClusterOptions) -> WhyFlag
 def _evaluate(
     flags: WhyFlags,
     source: InputFlags,
-    session: "ClusterSession | None",
+    session: ClusterSession | None,
     stopwatch: Stopwatch,
     reporter: Reporter,
 ) -> tuple[WhyReport, float]:
@@ -171,7 +171,7 @@ def _check_namespace(decoded: DecodedInput, namespace: str, names: tuple[str, ..
         require_namespace(decoded, namespace)
 
 
-def _request(flags: WhyFlags, decoded: DecodedInput) -> "WhyRequest":
+def _request(flags: WhyFlags, decoded: DecodedInput) -> WhyRequest:
     from springtide.apps.why.request import WhyRequest  # noqa: PLC0415 - see _ENGINE
 
     return WhyRequest(
@@ -192,7 +192,7 @@ def _query_server(flags: WhyFlags) -> WhyReport:
 
 
 def _query_extender(
-    flags: WhyFlags, session: "ClusterSession", reporter: Reporter
+    flags: WhyFlags, session: ClusterSession, reporter: Reporter
 ) -> WhyReport | None:
     """Return a running extender's report, or None to evaluate locally."""
     report = remote.query_cluster(session, flags.remote_query, reporter=reporter)

@@ -4,7 +4,7 @@ Applying Added, Updated and Deleted in order reproduces the server's state as of
 A relist delivers only the differences.
 """
 
-from typing import Generic, TypeAlias, TypeVar
+from typing import TypeAlias, TypeVar
 
 import msgspec
 
@@ -13,7 +13,7 @@ from springtide.edge.cluster.errors import ClusterError
 T = TypeVar("T")
 
 
-class Added(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
+class Added[T](msgspec.Struct, frozen=True, kw_only=True):
     """A new object; `key` is `namespace/name`."""
 
     key: str
@@ -22,7 +22,7 @@ class Added(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
     record: T
 
 
-class Updated(msgspec.Struct, Generic[T], frozen=True, kw_only=True):
+class Updated[T](msgspec.Struct, frozen=True, kw_only=True):
     """A known object changed, possibly several times."""
 
     key: str

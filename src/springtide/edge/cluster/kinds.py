@@ -1,7 +1,7 @@
 """Resources with their decoders, watch scopes and object references."""
 
 from collections.abc import Callable
-from typing import Final, Generic, TypeVar
+from typing import Final, TypeVar
 
 import msgspec
 
@@ -19,7 +19,7 @@ The result is cached per object, so it must not retain the input bytes.
 """
 
 
-class TypedResource(msgspec.Struct, Generic[T], frozen=True):
+class TypedResource[T](msgspec.Struct, frozen=True):
     """An API resource and the decoder for its objects."""
 
     resource: ApiResource

@@ -37,13 +37,13 @@ NO_GRACE: Final = 0
 
 
 class Cluster(Protocol):
-    async def follow(
+    async def follow[T](
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS
     ) -> Never:
         """List and watch until cancelled. Errors are delivered as events, not raised."""
         ...
 
-    async def read(self, kind: TypedResource[T], name: str, *, namespace: str = "") -> T:
+    async def read[T](self, kind: TypedResource[T], name: str, *, namespace: str = "") -> T:
         """Get and decode one object."""
         ...
 

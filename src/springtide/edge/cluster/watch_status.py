@@ -1,7 +1,5 @@
 """The health of one watch, as its events report it."""
 
-from typing import TypeVar
-
 from springtide.edge.cluster.changes import InformerEvent, Interrupted, Resumed, Skipped, Synced
 from springtide.edge.cluster.errors import (
     ClusterError,
@@ -10,8 +8,6 @@ from springtide.edge.cluster.errors import (
     UnauthorizedError,
 )
 from springtide.edge.json_log import Log
-
-T = TypeVar("T")
 
 
 class WatchStatus:
@@ -53,7 +49,7 @@ class WatchStatus:
         """Return whether the kind is synced and its watch is not interrupted."""
         return self.is_synced and (self.error is None or self._counts_as_empty(self.error))
 
-    def update(self, event: InformerEvent[T]) -> None:
+    def update[T](self, event: InformerEvent[T]) -> None:
         """Record an event of the watch."""
         if self._log:
             self._report(event, self._log)
@@ -70,7 +66,7 @@ class WatchStatus:
             case _:
                 pass
 
-    def _report(self, event: InformerEvent[T], log: Log) -> None:
+    def _report[T](self, event: InformerEvent[T], log: Log) -> None:
         kind = self.name
         match event:
             case Interrupted(fault=error, failures=count) if type(error) is not type(self.error):

@@ -247,7 +247,7 @@ def _unread_reason(path: str, root: str) -> str:
             head = file.read(_HEAD_BYTES)
         if head.startswith(_GZIP_MARK):
             head = zlib.decompressobj(wbits=16 + zlib.MAX_WBITS).decompress(head, _HEAD_BYTES)
-    except (OSError, zlib.error):
+    except OSError, zlib.error:
         return f"its content cannot be inspected. {remedy}"
     if re.search(_MANIFEST, to_utf8(head)):
         return f"it looks like a manifest, but its name does not end in .json or .yaml. {remedy}"

@@ -1,7 +1,7 @@
 """The `Cluster` protocol, implemented for an API server."""
 
 from collections.abc import Mapping, Sequence
-from typing import Any, Final, Never, TypeVar
+from typing import Any, Final, Never
 
 import msgspec
 from msgspec.structs import replace
@@ -51,7 +51,6 @@ from springtide.wire.k8s.leases import decode_lease, lease_object
 from springtide.wire.k8s.nodes import encode_taint, node_object
 from springtide.wire.k8s.scales import decode_scale
 
-T = TypeVar("T")
 Body = Mapping[str, Any]
 
 _SUCCESS: Final = range(200, 300)
@@ -121,13 +120,13 @@ class KubeCluster:
         self._timing = timing
         self._versions = ServedVersions(self._get, timing.backoff)
 
-    async def follow(
+    async def follow[T](
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS
     ) -> Never:
         informer = Informer(self._transport, kind, deliver, scope=scope, timing=self._timing)
         await informer.run()
 
-    async def read(self, kind: TypedResource[T], name: str, *, namespace: str = "") -> T:
+    async def read[T](self, kind: TypedResource[T], name: str, *, namespace: str = "") -> T:
         target = ObjectRef(resource=kind.resource, name=name, namespace=namespace)
         body = await self._send("GET", target)
         return _decode(kind.decode, body, str(target))
@@ -319,7 +318,7 @@ class KubeCluster:
         versions = await ApiDiscovery(self._get, self._timing.backoff).versions(resource)
         return replace(resource, versions=versions[:1]) if versions else None
 
-    async def list_objects(
+    async def list_objects[T](
         self, resource: ApiResource, schema: type[T], scope: WatchScope = ALL_OBJECTS
     ) -> list[T]:
         """List objects. Unlike an informer's cache, the result includes every earlier write."""
@@ -392,7 +391,7 @@ class KubeCluster:
         raise object_error(response, what or str(target))
 
 
-def _decode(decode: Decode[T], body: bytes, what: str) -> T:
+def _decode[T](decode: Decode[T], body: bytes, what: str) -> T:
     try:
         return decode(msgspec.Raw(body))
     except msgspec.DecodeError as error:

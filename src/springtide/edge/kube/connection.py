@@ -117,7 +117,7 @@ class KubeConnection:
         """Return the server's URL."""
         return str(self._credentials.server)
 
-    def separate(self) -> "KubeConnection":
+    def separate(self) -> KubeConnection:
         """Return a client with the same credentials that shares no TCP connection with this one."""
         return KubeConnection(self._credentials, self._options, self._renew)
 
@@ -149,7 +149,7 @@ class KubeConnection:
         return response
 
     @asynccontextmanager
-    async def stream(self, path: str, query: Query) -> AsyncIterator["ResponseStream"]:
+    async def stream(self, path: str, query: Query) -> AsyncIterator[ResponseStream]:
         """Open a streaming response. Raises `ClusterError`."""
         request = ApiRequest(method="GET", path=path, query=query)
         with ExitStack() as opened:

@@ -4,7 +4,7 @@ import math
 from base64 import b64decode
 from collections.abc import Mapping
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -52,9 +52,6 @@ class _User(msgspec.Struct, frozen=True, rename="kebab"):
     client_key_data: str = ""
     exec: Fields | None = None
     auth_provider: Fields | None = None
-
-
-_Section = TypeVar("_Section", _Cluster, _User)
 
 
 class Credentials(msgspec.Struct, frozen=True, kw_only=True):
@@ -107,7 +104,7 @@ def context_namespace(path: str, context: str, environ: Mapping[str, str]) -> st
         return (
             environ.get("POD_NAMESPACE") or Path(SERVICE_ACCOUNT, "namespace").read_text().strip()
         )
-    except (KubeconfigError, OSError):
+    except KubeconfigError, OSError:
         return ""  # Connecting reports what matters of this.
 
 
@@ -155,7 +152,7 @@ async def _load(
     )
 
 
-def _convert(fields: Fields, section: type[_Section]) -> _Section:
+def _convert[Section: (_Cluster, _User)](fields: Fields, section: type[Section]) -> Section:
     return msgspec.convert({k: v for k, v in fields.items() if v is not None}, section)
 
 

@@ -78,7 +78,7 @@ class ApiDiscovery:
                     self._listings[path] = msgspec.json.decode(body, type=_Listing)
                 except UnauthorizedError:
                     raise
-                except (ForbiddenError, ApiServerError, NotServedError, msgspec.DecodeError):
+                except ForbiddenError, ApiServerError, NotServedError, msgspec.DecodeError:
                     self._listings[path] = _Listing()
             return self._listings[path]
 

@@ -8,7 +8,7 @@ decoded are reported and skipped. Retries use exponential backoff with jitter.
 
 import asyncio
 from contextlib import aclosing, suppress
-from typing import Final, Generic, Never, TypeVar
+from typing import Final, Never
 
 import msgspec
 
@@ -56,8 +56,6 @@ _WATCH_S_SHORTEST: Final = 1.0
 _POLL_PAUSE_RATIO: Final = 20
 """A pause between two polls is at least this many times as long as the list took."""
 
-T = TypeVar("T")
-
 
 class InformerTiming(msgspec.Struct, frozen=True, kw_only=True):
     """The clock, jitter source, sleep function and idle timeout of an informer."""
@@ -84,7 +82,7 @@ _ITEMS: Final = msgspec.json.Decoder(list[msgspec.Raw])
 _DECODE_ERRORS: Final = (SpringtideError, msgspec.MsgspecError, ValueError, RecursionError)
 
 
-class Informer(Generic[T]):
+class Informer[T]:
     """With `poll_s`, a kind that may be listed but not watched is listed again at that interval.
 
     One that `notices_restore` asks for the server's version whenever its watches have been quiet.

@@ -77,7 +77,7 @@ async def iter_bodies(
     *,
     backoff: ApiBackoff,
     page_objects: int = PAGE_OBJECTS,
-) -> AsyncGenerator[bytes, None]:
+) -> AsyncGenerator[bytes]:
     """Yield the pages of a resource. Raises `GoneError` instead of restarting."""
     path = resource.path(version, resource.namespace)
     selectors = {"labelSelector": resource.selector, "fieldSelector": resource.field_selector}
@@ -88,7 +88,7 @@ async def iter_bodies(
 
 async def iter_pages(
     get: ApiGet, path: str, query: Query, *, backoff: ApiBackoff, page_objects: int = PAGE_OBJECTS
-) -> AsyncGenerator[tuple[ListPage, bytes], None]:
+) -> AsyncGenerator[tuple[ListPage, bytes]]:
     """Yield each page with its raw body; `page_objects=0` disables pagination."""
     fixed = [*query, ("limit", str(page_objects))] if page_objects else [*query]
     token, seen = "", {""}

@@ -4,7 +4,7 @@ A TokenReview is a POST, but the server stores nothing.
 """
 
 from collections.abc import Sequence
-from typing import Final, Never, TypeVar
+from typing import Final, Never
 
 import msgspec
 
@@ -14,8 +14,6 @@ from springtide.edge.cluster.port import EventHandler
 from springtide.edge.kube.informer import Informer, InformerTiming
 from springtide.edge.kube.status_errors import object_error
 from springtide.edge.kube.transport import ApiRequest, ApiTransport
-
-T = TypeVar("T")
 
 PATH: Final = "/apis/authentication.k8s.io/v1/tokenreviews"
 SUBJECT: Final = "a TokenReview"
@@ -27,7 +25,7 @@ class ReadOnlyWatcher:
         self._transport = transport
         self._timing = timing
 
-    async def follow(
+    async def follow[T](
         self, kind: TypedResource[T], deliver: EventHandler[T], *, scope: WatchScope = ALL_OBJECTS
     ) -> Never:
         """List and watch until cancelled."""

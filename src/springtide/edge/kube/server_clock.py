@@ -34,6 +34,6 @@ def _parse_date(text: str) -> float | None:
         _, day, month, year, time, zone = text.split()
         hour, minute, second = map(int, time.split(":"))
         date = datetime(int(year), _MONTHS.index(month) + 1, int(day), hour, minute, second, 0, UTC)
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
     return date.timestamp() if zone == "GMT" else None

@@ -9,12 +9,9 @@ import threading
 from collections.abc import Awaitable, Callable
 from contextlib import AsyncExitStack, closing, suppress
 from types import FrameType
-from typing import TypeVar
 
 from springtide.edge.kube.connection import ConnectionOptions, KubeConnection, connect
 from springtide.edge.machine import MachineWallClock
-
-T = TypeVar("T")
 
 
 class ClusterSession:
@@ -26,7 +23,7 @@ class ClusterSession:
         self._resources = AsyncExitStack()
         self._connection: KubeConnection | None = None
 
-    def run(self, work: Callable[[KubeConnection], Awaitable[T]]) -> T:
+    def run[T](self, work: Callable[[KubeConnection], Awaitable[T]]) -> T:
         """Return the result of `work`. Raises `ClusterError`."""
 
         async def main() -> T:
@@ -46,7 +43,7 @@ class ClusterSession:
             _run_until_interrupt(self._runner.get_loop(), self._resources.aclose)
 
 
-def _run_until_interrupt(loop: asyncio.AbstractEventLoop, main: Callable[[], Awaitable[T]]) -> T:
+def _run_until_interrupt[T](loop: asyncio.AbstractEventLoop, main: Callable[[], Awaitable[T]]) -> T:
     """Run `main`. The first Ctrl-C cancels it and raises KeyboardInterrupt, and a second one kills.
 
     `asyncio.Runner.run` handles Ctrl-C only once its task exists, so an early one leaves a coroutine
@@ -76,7 +73,7 @@ def _run_until_interrupt(loop: asyncio.AbstractEventLoop, main: Callable[[], Awa
     return task.result()
 
 
-def run_connected(
+def run_connected[T](
     access: ConnectionOptions | ClusterSession, work: Callable[[KubeConnection], Awaitable[T]]
 ) -> T:
     """Run `work` in this session, or in one of its own with these options."""

@@ -32,7 +32,7 @@ class Url(msgspec.Struct, frozen=True, kw_only=True):
     def is_loopback(self) -> bool:
         return _is_loopback(self.host)
 
-    def has_origin_of(self, other: "Url") -> bool:
+    def has_origin_of(self, other: Url) -> bool:
         return (self.scheme, self.host, self.port) == (other.scheme, other.host, other.port)
 
 

@@ -35,7 +35,7 @@ _STATUS: Final = msgspec.json.Decoder(ApiStatus)
 
 async def watch_events(
     transport: ApiTransport, path: str, query: Query, *, silence_s_max: float
-) -> AsyncGenerator[list[WatchEvent], None]:
+) -> AsyncGenerator[list[WatchEvent]]:
     """Yield batches of events, starting with an empty one when the watch opens.
 
     Returns when the server closes the watch. Raises `ClusterError`; `GoneError` requires a relist.

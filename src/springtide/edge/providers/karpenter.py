@@ -69,7 +69,7 @@ class KarpenterProvider:
                 continue
             try:
                 objects += await self._list(resource)
-            except (NotFoundError, NotServedError):
+            except NotFoundError, NotServedError:
                 continue
             except UnauthorizedError:
                 raise

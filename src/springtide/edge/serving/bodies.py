@@ -46,7 +46,7 @@ class BodyBudget:
         self._free_bytes = size_max
 
     @contextmanager
-    def reservation(self) -> Iterator["BodyReservation"]:
+    def reservation(self) -> Iterator[BodyReservation]:
         """Yield a reservation for one request, and release it afterwards."""
         reservation = BodyReservation(self)
         try:

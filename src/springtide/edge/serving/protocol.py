@@ -41,7 +41,7 @@ class BoundedProtocol(HttpToolsProtocol):
         super().connection_made(transport)
         self._start_head_timer()
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         self._head_bytes += len(data) if self._is_in_head else 0
         if self._head_bytes > HEAD_BYTES_MAX:
             self._abort()

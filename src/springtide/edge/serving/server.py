@@ -36,7 +36,7 @@ class ListenError(SpringtideError):
 class Listener(msgspec.Struct, frozen=True, kw_only=True):
     """A listening socket and its bound address."""
 
-    socket: "socket.socket"
+    socket: socket.socket
     host: str
     port: int
 

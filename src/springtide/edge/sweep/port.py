@@ -18,7 +18,7 @@ ResultT = TypeVar("ResultT")
 class Sweep(Protocol):
     """Maps a function over jobs."""
 
-    def map_unordered(
+    def map_unordered[JobT: NamedJob, ResultT](
         self, perform: Callable[[JobT], ResultT], jobs: Sequence[JobT]
     ) -> Iterator[tuple[int, ResultT]]:
         """Yield each job's index and result in completion order. Raises `SweepError`.

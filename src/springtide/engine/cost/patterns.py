@@ -90,7 +90,9 @@ class PatternSampler:
         # An exponent below 1 favours large pods, which are harder to add later.
         sizes **= rng.uniform(0.6, 1.0, (len(types), 1))
         noise = 1 + rng.random(sizes.shape) * rng.random((len(types), 1)) ** 2
-        return demanded[np.argsort(-(values[demanded] + _PROFIT_MIN) * noise / sizes, axis=1).T]
+        profits = (values[demanded] + _PROFIT_MIN) * noise / sizes
+        order: Int64 = demanded[np.argsort(-profits, axis=1).T]
+        return order
 
     def _fill(
         self,

@@ -99,7 +99,7 @@ class DeviceCells:
     def check_cores(self, codes: Codes, cores: int, *, total: Int32 | int) -> None:
         """Record failed core checks, using `total` as each device's capacity."""
         used = self.cores_used
-        record_check(codes, np.less(total, cores), checks.CORES_TOO_FEW)
+        record_check(codes, np.asarray(total < cores), checks.CORES_TOO_FEW)
         record_check(codes, (total - used) < cores, checks.CORES_TAKEN)
         if cores == PERCENT:
             whole = np.equal(total, PERCENT)

@@ -3,13 +3,9 @@
 Unknown keys are ignored, because other components read the same file.
 """
 
-from typing import TypeVar
-
 import msgspec
 
 from springtide.base.errors import SpringtideError
-
-ConfigT = TypeVar("ConfigT")
 
 
 class DeviceConfigError(SpringtideError):
@@ -19,7 +15,7 @@ class DeviceConfigError(SpringtideError):
         super().__init__(f"{field}: {reason[:1].lower()}{reason[1:]}. Correct the value.")
 
 
-def read_section(section: object, record: type[ConfigT], *, name: str) -> ConfigT:
+def read_section[ConfigT](section: object, record: type[ConfigT], *, name: str) -> ConfigT:
     """Convert a section to `record`, or raise `DeviceConfigError` naming the field."""
     try:
         return msgspec.convert(section, record)

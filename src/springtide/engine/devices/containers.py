@@ -7,14 +7,10 @@ container that is rejected rejects the pod.
 
 from collections.abc import Callable, Sequence
 from copy import copy
-from typing import TypeVar
 
 from springtide.model.device import DeviceGrant
 from springtide.model.pod import Pod
 from springtide.model.rejection import Rejection
-
-RequestT = TypeVar("RequestT")
-TrialT = TypeVar("TrialT")
 
 Grants = tuple[DeviceGrant, ...]
 
@@ -32,7 +28,7 @@ def sidecar_positions(pod: Pod, entries: Sequence[object], *, is_strict: bool) -
     )
 
 
-def long_running(
+def long_running[RequestT](
     requests: Sequence[RequestT | None], init_count: int, sidecars: Sequence[int]
 ) -> list[RequestT]:
     """Return the requests of the native sidecars and the app containers."""
@@ -40,7 +36,7 @@ def long_running(
     return [request for request in concurrent if request is not None]
 
 
-def split_independent(
+def split_independent[RequestT](
     requests: Sequence[RequestT | None], init_count: int, sidecars: Sequence[int]
 ) -> tuple[list[RequestT], list[RequestT]]:
     """Split requests into those that see the node unchanged, and those that see earlier ones."""
@@ -51,7 +47,7 @@ def split_independent(
     return present[:count], present[count:]
 
 
-def place_containers(
+def place_containers[RequestT, TrialT](
     requests: Sequence[RequestT | None],
     *,
     init_count: int,

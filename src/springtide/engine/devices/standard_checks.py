@@ -197,7 +197,7 @@ class QuotaCheck(DeviceCheck):
 
     def vector(self, cells: DeviceCells, codes: Codes) -> None:
         memory_left, cores_left = self._quota_left()
-        is_over = np.greater(requested_memory(self.request, cells), float(memory_left))
+        is_over = np.asarray(requested_memory(self.request, cells)) > float(memory_left)
         record_check(codes, is_over | (self.cores > cores_left), checks.QUOTA_EXCEEDED)
 
     def _quota_left(self) -> tuple[float, float]:

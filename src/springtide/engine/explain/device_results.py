@@ -45,7 +45,7 @@ class MaskedCells(msgspec.Struct, frozen=True, kw_only=True):
         values: Int32 = cells[self.rows][:, : self.mask.shape[1]][self.mask]
         return values
 
-    def of_reason(self, reason: str) -> "MaskedCells":
+    def of_reason(self, reason: str) -> MaskedCells:
         """Narrow to the devices rejected for `reason`, or keep all if none is known."""
         matches: Bool = np.zeros(self.mask.shape, np.bool_)
         for code, name in self.reasons.items():

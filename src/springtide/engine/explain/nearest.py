@@ -60,7 +60,7 @@ class RejectedRows(msgspec.Struct, frozen=True, kw_only=True):
     rows: Sequence[int]
     resources: tuple[str, ...] = ()
     is_bystander: bool = False
-    hidden: "RejectedRows | None" = None
+    hidden: RejectedRows | None = None
 
 
 def rejected_rows(
@@ -225,7 +225,7 @@ def _kind(
     return ObstacleKind.CONSTRAINT if rejection.is_unresolvable else ObstacleKind.CONFLICT
 
 
-def _shortfall_kind(shortfall: "Shortfall") -> ObstacleKind:
+def _shortfall_kind(shortfall: Shortfall) -> ObstacleKind:
     if not shortfall.is_lasting:
         return ObstacleKind.CONFLICT
     return ObstacleKind.DEVICE_FAULT if shortfall.is_tainted else ObstacleKind.WRONG_DEVICES

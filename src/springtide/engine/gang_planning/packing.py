@@ -128,7 +128,7 @@ class _Search:
                         return {}
             return dict(self._rows)
 
-    def _choices(self, pod: Pod, kind: int) -> Generator[bool, None, None]:
+    def _choices(self, pod: Pod, kind: int) -> Generator[bool]:
         """Yield while the pod is on each row in turn, and last while it is left out."""
         target, exhausted = self._target, self._exhausted[kind]
         inherited = len(exhausted)

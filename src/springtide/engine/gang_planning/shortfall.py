@@ -1,7 +1,6 @@
 """Determines how much of an unmet gang would fit."""
 
 from collections.abc import Callable
-from typing import TypeVar
 
 import msgspec
 
@@ -16,8 +15,6 @@ from springtide.engine.gang_planning.target import (
 from springtide.model.gang import Gang
 from springtide.model.pod import Pod
 
-ResultT = TypeVar("ResultT")
-
 
 class GangShortfall(msgspec.Struct, frozen=True, kw_only=True):
     """A partial placement. `unplaced` has the pods that do not fit, required ones first."""
@@ -31,7 +28,7 @@ def shortfall(gang: Gang, target: PlacementTarget) -> GangShortfall:
     return explain_shortfall(gang, target, lambda result: result)
 
 
-def explain_shortfall(
+def explain_shortfall[ResultT](
     gang: Gang, target: PlacementTarget, explain: Callable[[GangShortfall], ResultT]
 ) -> ResultT:
     """Call `explain` while the gang is partially placed, then roll back."""

@@ -141,7 +141,7 @@ class TopologySearch:
         rows = [index.rows(domain) for domain in domains]
         rooms = self._target.capacities(pods, rows) if pods else [0] * len(rows)
         if not pods or len(domains) <= 1:
-            return list(map(_Option, domains, rooms))
+            return list(map(_Option, domains, rooms, strict=False))
         candidates = self._target.candidates(pods[0])
         free, wanted = np.zeros((2, self._target.ledger.count), np.int64)
         free[candidates] = free_amounts(self._target, pods[0], candidates)

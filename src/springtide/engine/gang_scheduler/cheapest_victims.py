@@ -69,7 +69,7 @@ class _Need(NamedTuple):
     rest: Sequence[int]
     lacking: int
 
-    def after(self, victims: Iterable[Victim], sign: int = 1) -> "_Need":
+    def after(self, victims: Iterable[Victim], sign: int = 1) -> _Need:
         """Return the need once these victims have left or, with a `sign` of -1, are back."""
         rest, lacking = list(self.rest), self.lacking
         for victim in victims:

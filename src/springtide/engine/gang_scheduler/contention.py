@@ -86,7 +86,8 @@ class RowContention:
     @cached_property
     def _home_levels(self) -> Float64:
         _, levels = np.unique(np.append(self._nearness, 0), return_inverse=True)
-        return levels[:-1].clip(max=HOME_LEVELS).astype(np.float64)
+        clipped: Float64 = levels[:-1].clip(max=HOME_LEVELS).astype(np.float64)
+        return clipped
 
     def order(self, job: Job) -> Rows:
         """Return all rows by cost, then by name."""

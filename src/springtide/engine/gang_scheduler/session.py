@@ -68,7 +68,7 @@ class GangPolicy(Protocol):
     def restart_stages(self) -> tuple[tuple[int, int], ...]:
         """Return (cycles, ranks): a replacement pending that long restarts a block of that size."""
 
-    def place(self, session: "Session", job: Job, preference: Preference) -> str:
+    def place(self, session: Session, job: Job, preference: Preference) -> str:
         """Allocate pending tasks that have a rank; return the unmet topology constraint, if any.
 
         The caller checks the gang's minimum and reverts a failed attempt.

@@ -20,7 +20,7 @@ class ClassHeadroom(msgspec.Struct, frozen=True, kw_only=True):
     refusals: Sequence[tuple[Rejection, Rows]]
     is_cut: bool = False
 
-    def reduced_to(self, counts: Int64, rejection: Rejection) -> "ClassHeadroom":
+    def reduced_to(self, counts: Int64, rejection: Rejection) -> ClassHeadroom:
         """Return the result with lower counts, and this reason on the rows that they reduce."""
         is_reduced = counts < self.counts
         if not is_reduced.any():
@@ -29,7 +29,7 @@ class ClassHeadroom(msgspec.Struct, frozen=True, kw_only=True):
         rejections.append((rejection, np.flatnonzero(is_reduced)))
         return ClassHeadroom(counts=counts, refusals=rejections, is_cut=self.is_cut)
 
-    def capped(self, total: int, rejection: Rejection) -> "ClassHeadroom":
+    def capped(self, total: int, rejection: Rejection) -> ClassHeadroom:
         """Return the result with at most `total` pods, on the rows that take the most."""
         order = np.argsort(-self.counts, kind="stable")
         before = np.cumsum(self.counts[order]) - self.counts[order]
@@ -38,7 +38,7 @@ class ClassHeadroom(msgspec.Struct, frozen=True, kw_only=True):
         reduced = self.reduced_to(counts, rejection)
         return msgspec.structs.replace(reduced, is_cut=self.is_cut and int(counts.sum()) < total)
 
-    def restrict(self, rows: Collection[int]) -> "ClassHeadroom":
+    def restrict(self, rows: Collection[int]) -> ClassHeadroom:
         """Return the result for these rows only."""
         keep = np.zeros(len(self.counts), np.bool_)
         keep[list(rows)] = True

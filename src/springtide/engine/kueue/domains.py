@@ -31,7 +31,7 @@ _AMOUNT_MAX: Final = 2**50
 class Placement(NamedTuple):
     """How many pods of a pod set lie in each of some leaves."""
 
-    domains: "Domains"
+    domains: Domains
     pod_set: PodSet
     counts: Mapping[int, int]
 
@@ -176,7 +176,7 @@ class Domains:
                 pods[leaf] = beside[leaf]
         return pods * np.isin(owners, list(seats)), seats
 
-    def _count(self, need: TopologyNeed, pods: Int64) -> "_Counts | None":
+    def _count(self, need: TopologyNeed, pods: Int64) -> _Counts | None:
         """Add up the room of the leaves for each level. Return None for an invalid request."""
         labels = [need.required or need.preferred, *(label for label, _ in need.slices)]
         if not set(filter(None, labels)).issubset(self.levels):
@@ -201,7 +201,7 @@ class Domains:
     def _sum(self, level: int, children: Int64) -> Int64:
         return np.bincount(self._parents[level + 1], children).astype(np.int64)
 
-    def _choose(self, counts: "_Counts", need: TopologyNeed, count: int) -> dict[int, int] | None:
+    def _choose(self, counts: _Counts, need: TopologyNeed, count: int) -> dict[int, int] | None:
         """Return the pods in each leaf. The pods of an incomplete slice get none."""
         wanted, label = count // counts.size, need.required or need.preferred
         # Without a level, Kueue fills the gaps first. With one, it takes as few domains as it can.

@@ -129,7 +129,7 @@ class FlavorAssigner:
         node: QuotaNode,
         objects: KueueObjects,
         config: KueueConfig,
-        like: "FlavorAssigner | None" = None,
+        like: FlavorAssigner | None = None,
         *,
         domains: Mapping[str, Domains] = {},
     ) -> None:
@@ -244,12 +244,12 @@ class FlavorAssigner:
         return usage
 
     @cached_property
-    def roomless(self) -> "FlavorAssigner":
+    def roomless(self) -> FlavorAssigner:
         """Return the search of this queue by its quota alone."""
         return FlavorAssigner(self.queue, self.node, self._objects, self._config, self)
 
     @cached_property
-    def idle(self) -> "FlavorAssigner":
+    def idle(self) -> FlavorAssigner:
         """Return the search of this queue by its quota alone, as it would be if nothing ran."""
         quotas = {key: Quota(nominal=self.capacity(key)) for key in self.queue.quotas}
         return FlavorAssigner(self.queue, QuotaNode(quotas), self._objects, self._config, self)

@@ -37,7 +37,7 @@ class QuotaNode:
         self.known_available: dict[FlavorResource, dict[QuotaNode, int]] = defaultdict(dict)
 
     @cached_property
-    def path(self) -> tuple["QuotaNode", ...]:
+    def path(self) -> tuple[QuotaNode, ...]:
         """Return the nodes from this one up to the root."""
         return (self, *self.parent.path) if self.parent else (self,)
 
@@ -105,7 +105,7 @@ class Holder:
         workload: Workload,
         node: QuotaNode,
         usage: Mapping[FlavorResource, int],
-        placements: "tuple[Placement, ...]" = (),
+        placements: tuple[Placement, ...] = (),
         since_s: float = inf,
     ) -> None:
         self.workload = workload

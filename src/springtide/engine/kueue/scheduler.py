@@ -34,9 +34,7 @@ class Entry:
         "admitted", "behind", "failures", "order", "preemptor", "queue", "resume", "victims", "workload",
     )  # fmt: skip
 
-    def __init__(
-        self, workload: Workload, queue: "QueueState", *, may_preempt: bool = True
-    ) -> None:
+    def __init__(self, workload: Workload, queue: QueueState, *, may_preempt: bool = True) -> None:
         self.workload = workload
         self.queue = queue
         self.order = queue_order(workload)
@@ -61,7 +59,7 @@ class QueueState:
     """A ClusterQueue with its usage. `tree` has all queues that share its root, itself included."""
 
     def __init__(
-        self, assigner: FlavorAssigner, tree: list["QueueState"], config: KueueConfig
+        self, assigner: FlavorAssigner, tree: list[QueueState], config: KueueConfig
     ) -> None:
         self.assigner = assigner
         self.spec = assigner.queue

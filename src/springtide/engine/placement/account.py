@@ -135,7 +135,7 @@ class ResourceAccount:
                 return tuple(HeldClaim("", item) for item in claim_allocations(solution, node=node))
         return ()
 
-    def _pools(self, row: int) -> "NodePools":
+    def _pools(self, row: int) -> NodePools:
         ledger = self._ledger
         return self._plugin.allocator.pool_index.for_node(ledger.nodes[row], ledger.names[row])
 
@@ -176,7 +176,7 @@ class Account:
         """Return whether the pods ask for a resource only by claims."""
         return resource in self.requested and resource not in dict(self._class.amounts)
 
-    def shortfalls(self, rows: Sequence[int] | Rows) -> dict["Shortfall | None", list[int]]:
+    def shortfalls(self, rows: Sequence[int] | Rows) -> dict[Shortfall | None, list[int]]:
         """Group rows by what their DRA devices lack. None stands for nothing."""
         grouped: dict[Shortfall | None, list[int]] = defaultdict(list)
         if not self._tables.claims_devices(self._class):
@@ -190,7 +190,7 @@ class Account:
             grouped[None] = rows[remains].tolist()
         return {shortfall: sorted(own) for shortfall, own in grouped.items()}
 
-    def shortfall(self, row: int) -> "Shortfall | None":
+    def shortfall(self, row: int) -> Shortfall | None:
         return next((supply.shortfall for supply, _ in self._supplies(np.array([row]))), None)
 
     def exhausted_pools(self, row: int) -> set[PoolName]:
@@ -260,6 +260,6 @@ class Account:
                 sizes[at], free[at] = supply.counts[resource]
         return sizes, free
 
-    def _supplies(self, rows: Rows) -> Iterator[tuple["DeviceSupply", Rows]]:
+    def _supplies(self, rows: Rows) -> Iterator[tuple[DeviceSupply, Rows]]:
         check = self._tables.claims_check(self._class)
         return iter(()) if check is None else check.supplies(self.ledger, rows)

@@ -211,7 +211,7 @@ class PodClassifier:
         """Yield the pods in order, with the class of their copies, which must have no node."""
         return _runs(pods, _COPY_KEY, lambda pod: self.class_of(copy(pod)))
 
-    def with_plain_devices(self, classes: Container[PodClass]) -> "PodClassifier":
+    def with_plain_devices(self, classes: Container[PodClass]) -> PodClassifier:
         """Return a classifier for which the pods of these classes request ordinary resources."""
 
         def device_model(pod: Pod) -> DeviceModel:

@@ -48,7 +48,9 @@ def kubelet_headroom(ledger: Ledger, resource: str, amount: int, rows: Rows) -> 
         return np.full(len(rows), UNLIMITED, np.int64)
     allocatable = ledger.resources.allocatable[index].take(rows)
     free = np.maximum(allocatable - ledger.resources.used[index].take(rows), 0)
-    return np.where((allocatable > 0) & ~ledger.is_template.take(rows), free // amount, UNLIMITED)
+    is_limited = (allocatable > 0) & ~ledger.is_template.take(rows)
+    counts: Int64 = np.where(is_limited, free // amount, UNLIMITED)
+    return counts
 
 
 def exhausted_rows(ledger: Ledger, resource: str, amount: int, rows: Rows) -> Rows | None:

@@ -129,7 +129,7 @@ class Replays(msgspec.Struct, frozen=True, kw_only=True):
     def is_complete(self) -> bool:
         return self.worst is None or self.worst.is_complete
 
-    def plus(self, batch: Batch) -> "Replays":
+    def plus(self, batch: Batch) -> Replays:
         worst, most = self.worst, max(batch.pending, default=0)
         if most > (len(worst.pending) if worst else 0):
             worst = batch.outcome(batch.pending.index(most))
@@ -207,7 +207,7 @@ class SchedulerPredictor:
 
     def replayer(
         self, pods: Sequence[Pod], *, allowed: Bool | None = None, new_nodes: Sequence[AddNode] = ()
-    ) -> "Replayer":
+    ) -> Replayer:
         return Replayer(self, self._workloads(pods), allowed, new_nodes, self._replays_max)
 
     def find_success(
@@ -435,7 +435,7 @@ class _Replay:
         return self.run(_batches(self._workloads, total), JoinTiming.AFTER, None)
 
     def run(
-        self, batches: Sequence[_Batch], timing: JoinTiming, rng: "np.random.RandomState | None"
+        self, batches: Sequence[_Batch], timing: JoinTiming, rng: np.random.RandomState | None
     ) -> Prediction:
         """Schedule the batches, and retry the pods that do not fit until nothing changes."""
         joins = self._joins(timing, rng)
@@ -471,7 +471,7 @@ class _Replay:
         return sorted(batches, key=lambda batch: -self._ranks[batch[0]])
 
     def _joins(
-        self, timing: JoinTiming, rng: "np.random.RandomState | None"
+        self, timing: JoinTiming, rng: np.random.RandomState | None
     ) -> list[Sequence[AddNode]]:
         nodes = self._new_nodes
         if rng is not None:
@@ -484,7 +484,7 @@ class _Replay:
         self,
         queue: Sequence[_Batch],
         joins: list[Sequence[AddNode]],
-        rng: "np.random.RandomState | None",
+        rng: np.random.RandomState | None,
     ) -> list[_Batch]:
         """Try every batch once while `joins` arrive, and return the pods that do not fit."""
         unplaced: list[_Batch] = []
@@ -508,7 +508,7 @@ class _Replay:
         return unplaced
 
     def _choose(
-        self, workload: Workload, count: int, rng: "np.random.RandomState | None"
+        self, workload: Workload, count: int, rng: np.random.RandomState | None
     ) -> list[Placement]:
         """Run one scheduling cycle: return the placements of up to `count` pods."""
         tables, pod_class = self._tables, workload.pod_class
@@ -532,7 +532,7 @@ class _Replay:
         placement = tables.first_fit(pod_class, by_score(rows, scores))
         return [] if placement is None else [placement]
 
-    def _sample(self, workload: Workload, rows: Rows, rng: "np.random.RandomState") -> Rows:
+    def _sample(self, workload: Workload, rows: Rows, rng: np.random.RandomState) -> Rows:
         """Return the rows in random order; in a large cluster, only those that one search finds."""
         sample_size = nodes_to_find(
             self._overlay.ledger.count, percentage=workload.config.percentage
@@ -633,7 +633,7 @@ def _small_first(workloads: Sequence[Workload]) -> list[Workload]:
 
 
 def _random_order(
-    small_first: Sequence[Workload], total: int, number: int, rng: "np.random.RandomState"
+    small_first: Sequence[Workload], total: int, number: int, rng: np.random.RandomState
 ) -> list[_Batch]:
     """Alternate: workloads in any order, pods in any order, one workload after all others."""
     shuffled = [small_first[index] for index in rng.permutation(len(small_first))]

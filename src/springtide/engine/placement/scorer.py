@@ -144,7 +144,7 @@ class PodScorer:
         return self._runners[name]
 
     @cached_property
-    def _running_pods(self) -> "_RunningPods":
+    def _running_pods(self) -> _RunningPods:
         rows = range(self._tables.ledger.count)
         return _RunningPods(pod for row in rows for pod in self._scoring.running_pods.on(row))
 

@@ -314,7 +314,7 @@ class ClassTables:
         claims = self.framework_of(pod_class).allocate_claims(table.prepared, self.ledger, row)
         return plugin.rejection if claims is None else claims
 
-    def claims_check(self, pod_class: PodClass) -> "ClaimsCheck | None":
+    def claims_check(self, pod_class: PodClass) -> ClaimsCheck | None:
         """Return what evaluates the class's DRA claims, or None if it has none that are valid."""
         prepared = self.table(pod_class).prepared if self.claims_devices(pod_class) else None
         return None if prepared is None else self.framework_of(pod_class).claims_check(prepared)[1]

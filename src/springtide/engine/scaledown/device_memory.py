@@ -39,7 +39,7 @@ class DeviceKind(msgspec.Struct, frozen=True, kw_only=True):
     replicas: int = 1
     instance_type: str = ""
 
-    def is_worse_than(self, current: "DeviceKind") -> bool:
+    def is_worse_than(self, current: DeviceKind) -> bool:
         """Return whether this device has less memory, or is another model of unknown size."""
         is_same_model = self.model == current.model
         if (self.instance_type or current.instance_type) and not (self.model and current.model):

@@ -58,7 +58,7 @@ class ScaleDownOptions(msgspec.Struct, frozen=True, kw_only=True):
     capacity_min: tuple[tuple[str, int], ...] = ()
     """Lower limits on the cluster's capacity, in the units of `CapacityQuota`."""
 
-    def for_group(self, group: ProviderGroup) -> "ScaleDownOptions":
+    def for_group(self, group: ProviderGroup) -> ScaleDownOptions:
         """Return these options with the group's overrides."""
         overrides = {
             name: value

@@ -183,7 +183,7 @@ class RemovalSimulator:
                 if amount and free[rows].min() >= amount:
                     needed[key] += amount * len(replicas)
                     reach[key][rows] = True
-                    is_short |= needed[key] > free[reach[key]].sum()
+                    is_short |= bool(needed[key] > free[reach[key]].sum())
             if is_short:
                 causes = self._causes(shape, allowed) if self.explains else ""
                 return Unremovable(UnremovableReason.NO_PLACE, replicas[0], detail=causes)

@@ -105,7 +105,7 @@ class Rescheduler:
         self._uids = uids or map("moved-{}".format, count())
         self._placed: list[Move] = []
 
-    def fork(self) -> "Rescheduler":
+    def fork(self) -> Rescheduler:
         """Return a rescheduler that continues from here, with a memory of its own."""
         memory = replace(self._memory, hints=dict(self._memory.hints))
         return Rescheduler(self._tables, self._overlay, memory, self._uids)
@@ -166,7 +166,7 @@ class Rescheduler:
         memory, rows = self._memory, self._tables.ledger.rows
         uids = [pod.uid for pod in pods]
         old = map(memory.old_hints.get, uids, repeat("")) if memory.old_hints else repeat("")
-        names = list(map(memory.hints.get, uids, old))
+        names = list(map(memory.hints.get, uids, old, strict=False))
         usable = {name: rows[name] for name in set(names) if name in rows and allowed[rows[name]]}
         if not usable:
             return pods

@@ -6,11 +6,8 @@ or not, in another. An instance may therefore leave only a zone that has no fewe
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
-from typing import TypeVar
 
 from springtide.model.provider import ProviderGroup
-
-T = TypeVar("T")
 
 
 class ZoneBalance:
@@ -49,7 +46,7 @@ class ZoneBalance:
         else:
             self._uncertain[group, zone] += 1
 
-    def in_turn(self, items: Iterable[T], instance_of: Callable[[T], str]) -> Iterator[T]:
+    def in_turn[T](self, items: Iterable[T], instance_of: Callable[[T], str]) -> Iterator[T]:
         """Yield each item once its instance may leave, and last those whose instances may not.
 
         The caller asks `allows`, and calls `remove` before it takes the next item.

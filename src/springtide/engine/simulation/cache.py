@@ -5,13 +5,9 @@ promotes an entry to the young generation. When that is full, the old generation
 """
 
 from collections.abc import Hashable
-from typing import Generic, TypeVar
-
-KeyT = TypeVar("KeyT", bound=Hashable)
-ValueT = TypeVar("ValueT")
 
 
-class GenerationalCache(Generic[KeyT, ValueT]):
+class GenerationalCache[KeyT: Hashable, ValueT]:
     """A cache whose entries weigh at most `weight_max` in total."""
 
     __slots__ = ("_generation_max", "_old", "_weight", "_young", "misses")

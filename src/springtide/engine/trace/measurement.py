@@ -58,7 +58,7 @@ class _FragmentationTracker:
         self.state = TraceCluster(workload.nodes)
         self._fragmentation = fragmentation
         self._amounts = [self._amount(row) for row in range(len(workload.nodes))]
-        # Not sum(), whose rounding of floats changed in Python 3.12.
+        # Not sum(), which compensates for rounding and so changes the results.
         self._total = reduce(add, self._amounts, 0.0)
 
     def place(self, placed: tuple[int, tuple[int, ...]], shape: PodShape) -> float:

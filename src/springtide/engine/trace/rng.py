@@ -7,13 +7,11 @@ guarantee stable raw numbers at best, but benchmarks also need stable shuffles.
 
 from collections.abc import MutableSequence
 from enum import IntEnum
-from typing import Final, TypeVar
+from typing import Final
 
 _MASK: Final = 2**64 - 1
 _STEP: Final = 0x9E3779B97F4A7C15
 _MIX: Final = ((30, 0xBF58476D1CE4E5B9), (27, 0x94D049BB133111EB))
-
-ItemT = TypeVar("ItemT")
 
 
 class RandomStream(IntEnum):
@@ -40,7 +38,7 @@ class SplitMix64:
             if product & _MASK >= rejected:
                 return product >> 64
 
-    def shuffle(self, items: MutableSequence[ItemT]) -> None:
+    def shuffle[ItemT](self, items: MutableSequence[ItemT]) -> None:
         """Shuffle in place (Fisher-Yates)."""
         for last in range(len(items) - 1, 0, -1):
             other = self.choice_index(last + 1)

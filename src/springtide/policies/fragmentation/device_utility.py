@@ -152,7 +152,7 @@ class DeviceUtility:
         counts, needs = self._mix_tables()
         return counts.by_mix[mix], needs.by_mix[mix]
 
-    def _mix_tables(self) -> tuple["_MixTable", "_MixTable"]:
+    def _mix_tables(self) -> tuple[_MixTable, _MixTable]:
         if self._mix_count < len(self.states.mixes):
             self.refresh()
             self._mix_count = len(self.states.mixes)
@@ -186,7 +186,7 @@ class DeviceUtility:
             [
                 self._milli(kind, memory_mib, cores) if device.is_healthy else 0
                 for device, kind, (memory_mib, cores, _) in zip(
-                    devices, kinds, remaining, strict=True
+                    devices, kinds.tolist(), remaining, strict=True
                 )
             ],
             np.int64,

@@ -31,7 +31,7 @@ class Domain(msgspec.Struct, eq=False, kw_only=True):
 
     path: Path
     size: int
-    children: list["Domain"] = []
+    children: list[Domain] = []
     rows: list[int] = []
     free: int = 0
     capacity: int = 0

@@ -35,7 +35,7 @@ class Layout(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     its group, best first; by default fewer is better.
     """
 
-    choose: Callable[["Layout", list[Chips], int], Choice]
+    choose: Callable[[Layout, list[Chips], int], Choice]
     counts: Collection[int]
     size: int = CHIPS_MAX
     group: int = CHIPS_MAX

@@ -151,7 +151,7 @@ class KubeScaleExecutor:
             unstarted = max(0, scale.spec.replicas - sum(map(_has_started, pods)))
         except ForbiddenError:
             unstarted = 0
-        except (ClusterError, msgspec.DecodeError):
+        except ClusterError, msgspec.DecodeError:
             return 0
         if not unstarted:
             self._all_started_version = self._version

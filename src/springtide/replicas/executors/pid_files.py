@@ -44,7 +44,7 @@ def read_identity(path: Path) -> ProcessIdentity | None:
         return ProcessIdentity(
             pid=int(line.split(" ", 1)[0]), started=_stat(line).started, boot=boot
         )
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return None
 
 
@@ -52,7 +52,7 @@ def is_running(identity: ProcessIdentity) -> bool:
     """Return whether the PID still belongs to this process and it has not exited."""
     try:
         stat = _stat(Path(f"/proc/{identity.pid}/stat").read_text("utf-8", errors="replace"))
-    except (OSError, ValueError, IndexError):
+    except OSError, ValueError, IndexError:
         return False
     is_same = stat.started == identity.started and identity.boot == boot_id()
     return is_same and stat.state not in _ENDED

@@ -268,7 +268,7 @@ class Discovery:
         if self.is_ready:
             await self.listeners.notify_ready()
 
-    def set_up(self, setup: Callable[["Discovery"], None]) -> None:
+    def set_up(self, setup: Callable[[Discovery], None]) -> None:
         """Run the setup, restoring the previous policies and providers if it fails."""
         previous = self.poller, self._providers
         try:

@@ -1,7 +1,5 @@
 """Chooses how the preStop hook of a member reads its pod."""
 
-from __future__ import annotations
-
 import os
 from functools import partial
 from typing import TYPE_CHECKING

@@ -6,8 +6,6 @@ wherever it comes from, and the pod's own state decides. If the pod cannot be re
 SIGTERM that the kubelet sends when the hook of the member's own container has returned.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable, Callable

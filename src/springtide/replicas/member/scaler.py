@@ -193,7 +193,7 @@ class LeaderScaler:
         order = ScaleRequest(generation=status.generation, desired=count, current=view.replicas)
         try:
             await self._workload.scale(order)
-        except (OutcomeUnknownError, asyncio.CancelledError):
+        except OutcomeUnknownError, asyncio.CancelledError:
             if count < view.replicas:
                 self._in_doubt_since_s = self._now_s()
             raise

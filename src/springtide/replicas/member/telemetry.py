@@ -27,7 +27,7 @@ class TelemetryUnavailableError(Exception):
 
 
 class Telemetry:
-    def __init__(self, exported: MemberExporter, meter: "Meter") -> None:
+    def __init__(self, exported: MemberExporter, meter: Meter) -> None:
         try:
             from opentelemetry.metrics import Observation  # noqa: PLC0415 - an extra
         except ImportError as error:
@@ -53,15 +53,14 @@ class Telemetry:
         if name in self._created:
             return
         self._created.add(name)
-        create = (
-            self._meter.create_observable_counter
-            if kind is MetricKind.COUNTER
-            else self._meter.create_observable_gauge
-        )
-        create(name, callbacks=[self._callback(read)], description=text)
+        callbacks = [self._callback(read)]
+        if kind is MetricKind.COUNTER:
+            self._meter.create_observable_counter(name, callbacks=callbacks, description=text)
+        else:
+            self._meter.create_observable_gauge(name, callbacks=callbacks, description=text)
 
-    def _callback(self, read: Read) -> "Callable[[CallbackOptions], Iterable[Observation]]":
-        def observe(_options: "CallbackOptions") -> "Iterable[Observation]":
+    def _callback(self, read: Read) -> Callable[[CallbackOptions], Iterable[Observation]]:
+        def observe(_options: CallbackOptions) -> Iterable[Observation]:
             series = read()
             samples = series.samples if series is not None else []
             return [self._observation(value, labels) for labels, value in samples]

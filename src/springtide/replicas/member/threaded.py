@@ -9,7 +9,7 @@ from collections.abc import Callable, Coroutine
 from concurrent.futures import Future
 from contextlib import AbstractAsyncContextManager
 from types import TracebackType
-from typing import Any, Final, Self, TypeAlias, TypeVar
+from typing import Any, Final, Self, TypeAlias
 
 from springtide.replicas.member.controller import ReplicaController
 from springtide.replicas.member.shutdown import drain
@@ -18,7 +18,6 @@ from springtide.replicas.member.snapshot import Snapshot
 CALL_S_MAX: Final = 30.0
 START_S_MAX: Final = 60.0
 
-T = TypeVar("T")
 
 ControllerFactory: TypeAlias = Callable[[], AbstractAsyncContextManager[ReplicaController]]
 """Opens the controller and its store inside the background event loop."""
@@ -57,7 +56,7 @@ class ThreadedController:
         """Return the controller's latest snapshot."""
         return self.controller.snapshot()
 
-    def call(self, work: Coroutine[Any, Any, T], *, timeout_s: float = CALL_S_MAX) -> T:
+    def call[T](self, work: Coroutine[Any, Any, T], *, timeout_s: float = CALL_S_MAX) -> T:
         """Run a coroutine on the controller's loop; return its result or raise TimeoutError."""
         loop, _ = self._ready.result(0)
         return asyncio.run_coroutine_threadsafe(work, loop).result(timeout_s)

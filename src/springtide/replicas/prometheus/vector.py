@@ -3,14 +3,13 @@
 Values stay strings to preserve precision. Timestamps are evaluation times, not sample times.
 """
 
-from typing import Annotated, Final, Generic, TypeVar
+from typing import Annotated, Final
 
 import msgspec
 
 from springtide.replicas.prometheus.errors import MalformedQueryResultError, QueryRejectedError
 from springtide.replicas.wire.prometheus import data_warnings
 
-_T = TypeVar("_T")
 SERIES_MAX: Final = 200_000
 _OK: Final = 200
 _REDIRECTS: Final = range(300, 400)
@@ -31,14 +30,14 @@ class InstantVector(msgspec.Struct, frozen=True, kw_only=True):
     warnings: tuple[str, ...] = ()
 
 
-class _Data(msgspec.Struct, Generic[_T], frozen=True, rename="camel"):
+class _Data[T](msgspec.Struct, frozen=True, rename="camel"):
     result_type: str
-    result: _T
+    result: T
 
 
-class Envelope(msgspec.Struct, Generic[_T], frozen=True, rename="camel"):
+class Envelope[T](msgspec.Struct, frozen=True, rename="camel"):
     status: str
-    data: _Data[_T] | None = None
+    data: _Data[T] | None = None
     error_type: str = ""
     error: str = ""
     warnings: tuple[str, ...] | None = None
@@ -64,9 +63,9 @@ def read_vector(body: bytes, *, status: int = _OK) -> InstantVector:
     return InstantVector(elements=elements, warnings=warnings)
 
 
-def read_data(
-    body: bytes, status: int, decoder: "msgspec.json.Decoder[Envelope[_T]]"
-) -> tuple[str, _T, tuple[str, ...]]:
+def read_data[T](
+    body: bytes, status: int, decoder: msgspec.json.Decoder[Envelope[T]]
+) -> tuple[str, T, tuple[str, ...]]:
     """Return the type of a result, the result and the warnings. Raises as `read_vector` does."""
     try:
         envelope = decoder.decode(body)

@@ -4,7 +4,7 @@ Fields that the legacy format lacks are stored as annotations. The application c
 labels.
 """
 
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -27,8 +27,6 @@ _STOPPING: Final = "hpa_member_stopping"
 _ENVIRONMENT: Final = "hpa_member_environment"
 _BOOL_TEXT: Final = {False: "0", True: "1"}
 _ID_MAX: Final = 2**64 - 1
-
-T = TypeVar("T")
 
 
 class _Metadata(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -156,7 +154,7 @@ def _number(annotations: dict[str, str], name: str) -> int | None:
     return int(text)
 
 
-def _decode(data: bytes, kind: type[T], what: str) -> T:
+def _decode[T](data: bytes, kind: type[T], what: str) -> T:
     if len(data) > BYTES_MAX:
         raise MalformedObjectError(
             "", f"the {what} has {len(data)} bytes; the limit is {BYTES_MAX}."

@@ -100,7 +100,7 @@ class ReplicaPod(msgspec.Struct, frozen=True, kw_only=True):
         """The decoded annotation, or None if it is missing or invalid."""
         try:
             return _ANNOTATION_DECODER.decode(self.annotation) if self.annotation else None
-        except (msgspec.DecodeError, ValueError):
+        except msgspec.DecodeError, ValueError:
             return None
 
     def address_at(self, port: int) -> str:

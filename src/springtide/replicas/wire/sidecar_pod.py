@@ -51,7 +51,7 @@ class SidecarPod(msgspec.Struct, frozen=True, kw_only=True):
     spec: _Spec = _Spec()
     status: _Status = _Status()
 
-    def as_deleted(self) -> "SidecarPod":
+    def as_deleted(self) -> SidecarPod:
         return replace(self, metadata=replace(self.metadata, deletion_timestamp="unknown"))
 
     @property

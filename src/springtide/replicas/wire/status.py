@@ -106,7 +106,7 @@ def has_object_times(data: bytes) -> bool:
     """Return whether a document uses `{seconds, nanos}`, so that a rewrite can keep it."""
     try:
         document = msgspec.json.decode(data, type=_Document)
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         return False
     timestamp = document.expect_scaling_timepoint
     return isinstance(timestamp, _Timestamp) and timestamp != _Timestamp()

@@ -1,7 +1,7 @@
 """Reads manifests, and the workloads and related objects in them, with their source positions."""
 
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final, Generic, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 import msgspec
 
@@ -23,14 +23,12 @@ from springtide.wire.stream import DocumentReader, load
 from springtide.wire.validation import without_nulls
 from springtide.wire.yaml_blocks import LazyLines
 
-T = TypeVar("T")
-
 WORKLOADS: Final = ("StatefulSet", "Deployment")
 AUTOSCALER: Final = "HorizontalPodAutoscaler"
 OBJECTS_MAX: Final = 10_000
 
 
-class SourcedObject(msgspec.Struct, Generic[T], frozen=True):
+class SourcedObject[T](msgspec.Struct, frozen=True):
     value: T
     origin: Origin
 
@@ -58,7 +56,7 @@ def read_scaling_objects(sources: Sequence[InputSource]) -> ScalingObjects:
 def scaling_objects(manifests: Sequence[Manifest]) -> ScalingObjects:
     """Decode the kinds that matter for scaling, in file order."""
 
-    def decode(schema: type[T], *kinds: str, api: str = "") -> tuple[SourcedObject[T], ...]:
+    def decode[T](schema: type[T], *kinds: str, api: str = "") -> tuple[SourcedObject[T], ...]:
         return tuple(
             SourcedObject(_read(manifest.value, schema, manifest.origin), manifest.origin)
             for manifest in manifests
@@ -134,5 +132,5 @@ def _is_empty_list(value: Mapping[str, object]) -> bool:
     return kind.endswith("List") and value["items"] is None
 
 
-def _read(value: Mapping[str, Any], schema: type[T], origin: Origin) -> T:
+def _read[T](value: Mapping[str, Any], schema: type[T], origin: Origin) -> T:
     return strict.read(without_nulls(dict(value)), schema, origin=origin)

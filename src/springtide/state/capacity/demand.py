@@ -210,7 +210,7 @@ class CapacityDemand:
             missing.append(replace(shape, pod=pod, template=template, count=count))
         return missing
 
-    def _workload(self, request: ProvisioningRequest) -> "Workload | None":
+    def _workload(self, request: ProvisioningRequest) -> Workload | None:
         owner = request.owner
         is_kueues = owner is not None and owner.kind == "Workload"
         return self._workloads.get((request.namespace, owner.name)) if owner and is_kueues else None

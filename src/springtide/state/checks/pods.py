@@ -378,7 +378,7 @@ class PodChecks:
         return define_gangs(pods, groups, allows_missing_groups=True, hyper_nodes=hyper_nodes)
 
     @cached_property
-    def _topology(self) -> "TopologyChecks | None":
+    def _topology(self) -> TopologyChecks | None:
         if not any(gang.topology for gang in self._state.snapshot.gangs):
             return None
         # Imported late to keep start-up fast.

@@ -235,7 +235,7 @@ class UnknownDevices:
         return ""
 
     @cached_property
-    def _allocator(self) -> "ClaimAllocator":
+    def _allocator(self) -> ClaimAllocator:
         from springtide.engine.scheduler.dra.allocator import ClaimAllocator  # noqa: PLC0415
 
         return ClaimAllocator(self._decoded.device_objects, CelEvaluator())

@@ -240,7 +240,7 @@ def redact_body(body: bytes) -> str:
     """Return a JSON body without the values that may be secret."""
     try:
         return msgspec.json.encode(_redact(msgspec.json.decode(body))).decode()
-    except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
+    except msgspec.DecodeError, UnicodeDecodeError, RecursionError:
         # A body that cannot be parsed cannot be redacted.
         return NOT_JSON
 

@@ -25,7 +25,7 @@ class VictimOwners(msgspec.Struct, frozen=True):
     terms: Mapping[WorkloadKey, EvictionTerms]
 
     @classmethod
-    def of_workloads(cls, workloads: Mapping[WorkloadKey, WorkloadEntry]) -> "VictimOwners":
+    def of_workloads(cls, workloads: Mapping[WorkloadKey, WorkloadEntry]) -> VictimOwners:
         entries = (entry for key, entry in workloads.items() if key[:2] in TERMS_KINDS)
         return cls({entry.key: eviction_terms(entry) for entry in entries})
 

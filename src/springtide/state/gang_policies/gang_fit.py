@@ -34,7 +34,7 @@ def uses_policies(decoded: DecodedInput, state: ClusterState) -> bool:
     )
 
 
-def find_policy_jobs(decoded: DecodedInput, state: ClusterState) -> "PolicyJobs | None":
+def find_policy_jobs(decoded: DecodedInput, state: ClusterState) -> PolicyJobs | None:
     """Return the jobs with gang policies, or None if the input uses none."""
     if not uses_policies(decoded, state):
         return None
@@ -48,7 +48,7 @@ class GangFitCache:
     """Places each gang at most once and caches the result."""
 
     def __init__(
-        self, gangs: Iterable[Gang], existing: ExistingNodes, policies: "PolicyJobs | None" = None
+        self, gangs: Iterable[Gang], existing: ExistingNodes, policies: PolicyJobs | None = None
     ) -> None:
         self._policies = policies
         self._gangs = tuple(gangs)

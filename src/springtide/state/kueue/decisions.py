@@ -148,7 +148,7 @@ class KueueDecisions:
         return wait
 
     @cached_property
-    def _by_creation(self) -> "KueueDecisions | None":
+    def _by_creation(self) -> KueueDecisions | None:
         """Return the decisions if requeued Workloads keep their place, where the input leaves that open."""
         moved = {
             id(item): replace(item, queued=item.may_be_queued, may_be_queued="")

@@ -56,7 +56,7 @@ class AdmittedState(ClusterState, frozen=True, kw_only=True):
 
     admissions: Mapping[str, Admission] = {}
     held_jobs: tuple[Admission, ...] = ()
-    kueue: "KueueDecisions | None" = None
+    kueue: KueueDecisions | None = None
 
     def holds(self, pod: Pod) -> bool:
         """Return whether the pod's queue holds it back."""

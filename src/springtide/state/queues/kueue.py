@@ -10,7 +10,7 @@ if TYPE_CHECKING:
     from springtide.state.kueue.decisions import KueueDecisions
 
 
-def kueue_decisions(decoded: DecodedInput, state: ClusterState) -> "KueueDecisions | None":
+def kueue_decisions(decoded: DecodedInput, state: ClusterState) -> KueueDecisions | None:
     """Return Kueue's decisions on the jobs that have unscheduled pods, if there are any."""
     blocked = [pod for pod, _ in state.snapshot.blocked]
     owners = (entry.workload.metadata for entry in decoded.workloads.values())

@@ -145,7 +145,7 @@ class PriceList:
             )
 
     @cached_property
-    def _names(self) -> "GroupNames":
+    def _names(self) -> GroupNames:
         from springtide.state.group_names import GroupNames  # noqa: PLC0415 - rarely needed
 
         return GroupNames(list(self._groups.values()), self._nodes)

@@ -126,7 +126,7 @@ class InputReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     def shown_notes(self) -> tuple[str, ...]:
         return self.notes if self.used_notes is UNSET else self.used_notes
 
-    def with_notes(self, notes: Sequence[str]) -> "InputReport":
+    def with_notes(self, notes: Sequence[str]) -> InputReport:
         """Return the summary with more notes on which the result depends."""
         used = self.used_notes if self.used_notes is UNSET else (*self.used_notes, *notes)
         return msgspec.structs.replace(self, notes=(*self.notes, *notes), used_notes=used)

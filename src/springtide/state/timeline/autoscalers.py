@@ -298,7 +298,7 @@ class AutoscalerSteps:
         """Return why no autoscaler that writes a status is working, as a clause; or ''."""
         return min(map(self._status_outage, autoscaler_statuses(self._decoded)), default="")
 
-    def _status_outage(self, status: "AutoscalerStatus") -> str:
+    def _status_outage(self, status: AutoscalerStatus) -> str:
         from springtide.wire.autoscaler_status import is_stale  # noqa: PLC0415 - rarely needed
 
         health, now_s = status.cluster_wide.health, self._timelines.now_s

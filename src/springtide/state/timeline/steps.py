@@ -78,14 +78,14 @@ class Steps:
         self._siblings: dict[object, Stall | Delay | None] = {}
 
     @cached_property
-    def workloads(self) -> "WorkloadSteps":
+    def workloads(self) -> WorkloadSteps:
         from springtide.state.timeline.workloads import WorkloadSteps  # noqa: PLC0415 - slow to load
 
         objects = self._decoded.admission.objects
         return WorkloadSteps(self._owners, self.timelines, self.actors, self.own_pods, objects)
 
     @cached_property
-    def running(self) -> "RunSteps":
+    def running(self) -> RunSteps:
         from springtide.state.timeline.running import RunSteps  # noqa: PLC0415 - slow to load
 
         return RunSteps(
@@ -99,7 +99,7 @@ class Steps:
         )
 
     @cached_property
-    def _gates(self) -> "GateSteps":
+    def _gates(self) -> GateSteps:
         from springtide.state.timeline.gates import GateSteps  # noqa: PLC0415 - rarely needed
 
         return GateSteps(

@@ -207,7 +207,7 @@ class StockAutoscalers:
         }
 
     @cached_property
-    def _totals(self) -> "NodeTotals":
+    def _totals(self) -> NodeTotals:
         from springtide.state.timeline.node_totals import NodeTotals  # noqa: PLC0415 - only with HAMi
 
         return NodeTotals(self._state)

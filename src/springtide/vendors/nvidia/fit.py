@@ -231,7 +231,7 @@ def _pick_fast(
     return feasible[: request.count]
 
 
-def _search(pod_request: NvidiaPodRequest, request: GpuRequest, trial: CardTrial) -> "_CardSearch":
+def _search(pod_request: NvidiaPodRequest, request: GpuRequest, trial: CardTrial) -> _CardSearch:
     order = trial.ordered_candidates(pod_request, request)
     if has_token(pod_request.device_policy, TOPOLOGY_AWARE):
         search = _CardSearch(pod_request, request, trial, collect_all=True)

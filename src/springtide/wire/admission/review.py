@@ -5,7 +5,7 @@ A new pod is not stored yet, so it may have only `generateName` and the namespac
 
 from collections.abc import Mapping
 from functools import partial
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 import msgspec
 from msgspec.structs import replace
@@ -72,9 +72,6 @@ class HasUid(Protocol):
     @property
     def uid(self) -> str:
         """The UID that the response must echo."""
-
-
-R = TypeVar("R", bound=HasUid)
 
 
 class _Kind(msgspec.Struct, frozen=True):
@@ -148,7 +145,7 @@ def read_review(data: bytes) -> PodReview:
     )
 
 
-def decode_review_request(data: bytes, request_type: type[R]) -> tuple[str, R]:
+def decode_review_request[R: HasUid](data: bytes, request_type: type[R]) -> tuple[str, R]:
     """Return the API version and typed request, or raise MalformedReviewError."""
     first = go_json.first_value(data, _BODY, make_error=MalformedReviewError)
     members = go_json.decode_object(first, _BODY, make_error=MalformedReviewError)

@@ -27,7 +27,7 @@ def decode_retries(text: str) -> dict[str, RetryEntry]:
     """Return the entries, or none if the text is empty or malformed."""
     try:
         return msgspec.json.decode(text, type=dict[str, RetryEntry])
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return {}
 
 

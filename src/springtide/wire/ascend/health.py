@@ -27,7 +27,7 @@ class DeviceReport(msgspec.Struct, frozen=True, rename="pascal"):
     """Chip lists by key. The per-node form nests them in `device_info`."""
 
     device_list: dict[str, str] | None = None
-    device_info: "DeviceReport | None" = None
+    device_info: DeviceReport | None = None
     update_time: int = 0
     super_pod: int = msgspec.field(default=-1, name="SuperPodID")
     rack: int | None = msgspec.field(default=None, name="RackID")
@@ -35,7 +35,7 @@ class DeviceReport(msgspec.Struct, frozen=True, rename="pascal"):
 
 class _StatusReport(msgspec.Struct, frozen=True, rename="pascal"):
     node_status: str = ""
-    node_info: "_StatusReport | None" = None
+    node_info: _StatusReport | None = None
 
 
 class NodeReports(msgspec.Struct, frozen=True, kw_only=True, gc=False):

@@ -64,7 +64,7 @@ def near_misses(text: str) -> list[MalformedObjectError]:
             sections = msgspec.convert(content.get("configurations") or [], list[dict[str, Any]])
             for section in sections:
                 misses += _section_misses(section)
-    except (DocumentError, msgspec.ValidationError):
+    except DocumentError, msgspec.ValidationError:
         return []  # `read_volcano_config` reports it.
     return misses
 

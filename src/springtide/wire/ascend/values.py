@@ -4,7 +4,7 @@ import re
 import reprlib
 from collections.abc import Iterable
 from functools import lru_cache
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -12,9 +12,6 @@ from springtide.base import quantity
 from springtide.base.durations import MalformedDurationError, parse_duration_ns
 from springtide.model.npu import CHIPS_MAX
 from springtide.wire.errors import MalformedObjectError
-
-T = TypeVar("T")
-StrT = TypeVar("StrT", bound=str)
 
 INTEGER_MAX: Final = 999_999_999
 _BYTES_MIN: Final = 10**6
@@ -68,7 +65,7 @@ def _parse_bytes(text: str, field: str, high: int, expected: str) -> int:
     return count
 
 
-def parse_choice(text: str, field: str, choices: Iterable[StrT]) -> StrT:
+def parse_choice[StrT: str](text: str, field: str, choices: Iterable[StrT]) -> StrT:
     """Return the choice that equals a text."""
     for choice in choices:
         if choice == text:
@@ -76,7 +73,7 @@ def parse_choice(text: str, field: str, choices: Iterable[StrT]) -> StrT:
     raise invalid_value(text, field, f"one of {', '.join(choices)}")
 
 
-def parse_json(text: str | bytes, field: str, kind: type[T]) -> T:
+def parse_json[T](text: str | bytes, field: str, kind: type[T]) -> T:
     """Return embedded JSON as a record."""
     try:
         return msgspec.json.decode(text, type=kind)

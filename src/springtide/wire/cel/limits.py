@@ -39,10 +39,10 @@ class _Size(msgspec.Struct, frozen=True):
     def total(self) -> int:
         return max(1, self.length) * self.element
 
-    def __add__(self, other: "_Size") -> "_Size":
+    def __add__(self, other: _Size) -> _Size:
         return _Size(self.length + other.length, max(self.element, other.element))
 
-    def union(self, other: "_Size") -> "_Size":
+    def union(self, other: _Size) -> _Size:
         return _Size(max(self.length, other.length), max(self.element, other.element))
 
 

@@ -49,7 +49,7 @@ class Select(msgspec.Struct, frozen=True, kw_only=True):
     """`operand.field`, or `has(operand.field)` if it is a test."""
 
     id: int
-    operand: "Node"
+    operand: Node
     field: str
     is_test: bool = False
 
@@ -59,21 +59,21 @@ class Call(msgspec.Struct, frozen=True, kw_only=True):
 
     id: int
     function: str
-    arguments: tuple["Node", ...] = ()
-    target: "Node | None" = None
+    arguments: tuple[Node, ...] = ()
+    target: Node | None = None
 
 
 class ListLiteral(msgspec.Struct, frozen=True, kw_only=True):
     id: int
-    elements: tuple["Node", ...] = ()
+    elements: tuple[Node, ...] = ()
     rest: bytes = b""
 
 
 class MapEntry(msgspec.Struct, frozen=True, kw_only=True):
     """One `key: value` of a map; a message's field has no key."""
 
-    value: "Node"
-    key: "Node | None" = None
+    value: Node
+    key: Node | None = None
     rest: bytes = b""
 
 
@@ -91,11 +91,11 @@ class Comprehension(msgspec.Struct, frozen=True, kw_only=True):
     id: int
     variables: tuple[str, ...]
     accumulator: str
-    iter_range: "Node"
-    start: "Node"
-    condition: "Node"
-    step: "Node"
-    result: "Node"
+    iter_range: Node
+    start: Node
+    condition: Node
+    step: Node
+    result: Node
     rest: bytes = b""
 
 

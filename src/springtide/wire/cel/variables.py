@@ -1,15 +1,13 @@
 """The CEL variables of a device: its fields, plus one per attribute or capacity domain."""
 
 from collections.abc import Callable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 from springtide.model.resource_slices import DeviceProperties, DeviceSelectorError
 from springtide.wire.cel import values
 from springtide.wire.cel.values import CelValue
 
 NO_DOMAIN: Final[Mapping[str, CelValue]] = {}
-
-_ValueT = TypeVar("_ValueT")
 
 
 def domain_variable(field: str, domain: str) -> str:
@@ -33,8 +31,8 @@ def device_variables(device: DeviceProperties) -> Mapping[str, object]:
     return variables
 
 
-def _by_domain(
-    entries: Mapping[str, _ValueT], encode: Callable[[_ValueT], CelValue], kind: str
+def _by_domain[ValueT](
+    entries: Mapping[str, ValueT], encode: Callable[[ValueT], CelValue], kind: str
 ) -> dict[str, dict[str, CelValue]]:
     domains: dict[str, dict[str, CelValue]] = {}
     for name, entry in entries.items():

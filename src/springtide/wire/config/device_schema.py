@@ -25,7 +25,7 @@ UNKNOWN: Final = -1
 class PlacementEntry(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A valid MIG placement: first slice and slice count."""
 
-    # Qualified, because from Python 3.14 the field `size` shadows the function here.
+    # Qualified, because the field `size` shadows the function here.
     start: Annotated[int, fields.size_field("First slice.")]
     size: Annotated[int, fields.size_field("Number of slices.", minimum=1)]
 

@@ -24,7 +24,7 @@ class UserInfo(msgspec.Struct, frozen=True, kw_only=True):
     groups: tuple[str, ...] = ()
     extra: tuple[tuple[str, tuple[str, ...]], ...] = ()
 
-    def as_authenticated(self) -> "UserInfo":
+    def as_authenticated(self) -> UserInfo:
         """Add the `system:authenticated` group, which a front proxy may omit.
 
         The aggregator requests OpenAPI documents as a user without groups.

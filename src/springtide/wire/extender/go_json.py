@@ -5,15 +5,13 @@ after the first value are ignored.
 """
 
 from collections.abc import Callable, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
 from springtide.wire.errors import DocumentError
 from springtide.wire.extender.json_scanner import JsonScanError, JsonScanner
 from springtide.wire.json_errors import DECODE_ERRORS, end_of_first
-
-T = TypeVar("T")
 
 ErrorFactory = Callable[[str], DocumentError]
 """Builds the exception to raise from a message."""
@@ -63,7 +61,7 @@ def first_value(
     return data
 
 
-def decode_member(
+def decode_member[T](
     members: Mapping[str, msgspec.Raw], key: str, schema: type[T], *, make_error: ErrorFactory
 ) -> T | None:
     """Decode a member, or return None if it is absent or null."""

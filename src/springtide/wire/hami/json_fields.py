@@ -6,14 +6,12 @@ crash, decoding raises `MalformedAnnotationError` with the field path.
 """
 
 from collections.abc import Iterator, Mapping
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
 from springtide.wire.hami.errors import MalformedAnnotationError
 from springtide.wire.hami.numbers import INT32_MAX, INT64_MAX, quoted
-
-KindT = TypeVar("KindT", str, bool)
 
 _NAMES: Final = {str: "a string", bool: "a boolean", int: "an integer", float: "a number"}
 
@@ -75,12 +73,12 @@ class JsonFields:
             case _:
                 return None
 
-    def elements(self, name: str) -> Iterator["JsonFields"]:
+    def elements(self, name: str) -> Iterator[JsonFields]:
         value = self._value(name)
         if value is not None:
             yield from elements(value, self._path(name))
 
-    def nested(self, name: str) -> "JsonFields":
+    def nested(self, name: str) -> JsonFields:
         value = self._value(name)
         return JsonFields({} if value is None else value, self._path(name))
 
@@ -122,7 +120,7 @@ class JsonFields:
             return 0
         return require_integer(value, self._path(name), minimum=minimum, maximum=maximum)
 
-    def _checked(self, name: str, value: object, kind: type[KindT]) -> KindT:
+    def _checked[KindT: (str, bool)](self, name: str, value: object, kind: type[KindT]) -> KindT:
         if not isinstance(value, kind):
             raise MalformedAnnotationError(
                 f"{self._path(name)} is {describe_value(value)}, not {_NAMES[kind]}"

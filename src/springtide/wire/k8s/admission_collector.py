@@ -2,7 +2,7 @@
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
-from typing import TypeAlias, TypeVar
+from typing import TypeAlias
 
 from springtide.model.node import Node
 from springtide.model.pod import PodSpec
@@ -20,8 +20,6 @@ from springtide.wire.k8s.kinds import name_of
 from springtide.wire.k8s.limit_ranges import LimitRange, LimitRule, to_limit_rules
 from springtide.wire.k8s.platforms import detect_platforms
 from springtide.wire.k8s.workloads import namespace_of
-
-T = TypeVar("T")
 
 AdmissionObject: TypeAlias = (
     schema.Namespace | schema.PriorityClass | schema.RuntimeClass | LimitRange
@@ -116,6 +114,6 @@ def _file(source: str) -> str:
     return name if line.isdecimal() else source
 
 
-def _put(records: dict[str, T], key: str, record: T, metadata: schema.Metadata) -> None:
+def _put[T](records: dict[str, T], key: str, record: T, metadata: schema.Metadata) -> None:
     if not metadata.uid or key not in records:
         records[key] = record

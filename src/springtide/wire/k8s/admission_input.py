@@ -82,7 +82,7 @@ class AdmissionObjects(msgspec.Struct, frozen=True, kw_only=True):
     platforms: frozenset[str] = frozenset()
     quota_scopes: frozenset[tuple[str, QuotaScope]] = frozenset()
 
-    def updated(self, other: "AdmissionObjects") -> "AdmissionObjects":
+    def updated(self, other: AdmissionObjects) -> AdmissionObjects:
         """Return these objects after `other` has been applied."""
         merged = {
             name: getattr(self, name) | getattr(other, name) for name in self.__struct_fields__

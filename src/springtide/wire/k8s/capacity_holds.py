@@ -25,7 +25,7 @@ class Disruption(StrEnum):
     DRIFTED = "Drifted"
 
     @classmethod
-    def consolidation(cls, *, is_empty: bool) -> "Disruption":
+    def consolidation(cls, *, is_empty: bool) -> Disruption:
         return cls.EMPTY if is_empty else cls.UNDERUTILIZED
 
 

@@ -7,7 +7,7 @@ cache lives for one input or one watch.
 
 import math
 from collections.abc import Callable, Hashable
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 from msgspec import Raw
@@ -29,8 +29,6 @@ Requirements = tuple[Resources | None, Resources]
 
 NULL: Final = b"null"
 
-T = TypeVar("T")
-KeyT = TypeVar("KeyT", bound=Hashable)
 
 _QUANTITIES: Final = msgspec.json.Decoder(Quantities)
 _REQUIREMENTS: Final = msgspec.json.Decoder(ResourceRequirements)
@@ -132,7 +130,7 @@ def is_present(raw: Raw | bytes) -> bool:
     return len(raw) > len(NULL) or bytes(raw) not in {b"", NULL}
 
 
-def decode_typed(raw: Raw | bytes, decoder: msgspec.json.Decoder[T], *, path: str = "") -> T:
+def decode_typed[T](raw: Raw | bytes, decoder: msgspec.json.Decoder[T], *, path: str = "") -> T:
     """Decode a value, or raise MalformedObjectError with the full field path.
 
     The API treats null as absent. For speed, nulls are removed only if the first attempt fails.
@@ -187,7 +185,7 @@ def _malformed_quantity(amounts: Quantities, path: str) -> MalformedObjectError:
     raise AssertionError("called for a map without a malformed quantity")
 
 
-def _cache_put(cache: dict[KeyT, T], key: KeyT, value: T) -> None:
+def _cache_put[KeyT: Hashable, T](cache: dict[KeyT, T], key: KeyT, value: T) -> None:
     if len(cache) >= CACHE_ENTRIES_MAX:
         cache.clear()
     cache[key] = value

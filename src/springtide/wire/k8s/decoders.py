@@ -54,5 +54,5 @@ def node_of_device_pod(data: bytes | msgspec.Raw) -> str:
         has_devices = spec.get("resourceClaims") or any(map(is_extended_resource, names))
         holds_devices = has_devices and phase not in {"Succeeded", "Failed"}
         return str(spec["nodeName"]) if holds_devices else ""
-    except (msgspec.MsgspecError, LookupError, TypeError, AttributeError):
+    except msgspec.MsgspecError, LookupError, TypeError, AttributeError:
         return ""

@@ -4,7 +4,7 @@ As in the API server, a request without a mode or count defaults to one device.
 """
 
 from collections.abc import Callable, Iterator, Mapping
-from typing import Any, Final, TypeVar, assert_never
+from typing import Any, Final, assert_never
 
 import msgspec
 from msgspec.structs import replace
@@ -44,9 +44,6 @@ COMPUTE_DOMAIN: Final = ("resource.nvidia.com", "ComputeDomain")
 _CHANNEL_CLASS: Final = "compute-domain-default-channel.nvidia.com"
 _ADMIN_LABEL: Final = "resource.kubernetes.io/admin-access"
 _MODES: Final = (EXACT_COUNT, ALL)
-
-RecordT = TypeVar("RecordT")
-ClaimT = TypeVar("ClaimT", ResourceClaim, ClaimTemplate)
 
 
 class _Fixed(msgspec.Struct, frozen=True, gc=False):
@@ -136,7 +133,9 @@ class DraCollector:
             taint_rules=self._taint_rules,
         )
 
-    def _apply(self, kind: str, records: dict[str, ClaimT], record: ClaimT, fixed: _Fixed) -> bool:
+    def _apply[ClaimT: (ResourceClaim, ClaimTemplate)](
+        self, kind: str, records: dict[str, ClaimT], record: ClaimT, fixed: _Fixed
+    ) -> bool:
         """Keep the object that the cluster has once all are applied, in whichever order they are read."""
         label = f"{kind}/{record.key}"
         known = self._fixed.get(label)
@@ -157,7 +156,9 @@ class DraCollector:
         return True
 
 
-def _is_changed(old: ClaimT, old_fixed: _Fixed, new: ClaimT, new_fixed: _Fixed) -> bool:
+def _is_changed[ClaimT: (ResourceClaim, ClaimTemplate)](
+    old: ClaimT, old_fixed: _Fixed, new: ClaimT, new_fixed: _Fixed
+) -> bool:
     if _comparable(old.content) != _comparable(new.content) or old_fixed.config != new_fixed.config:
         return True
     before, after = old_fixed.metadata, new_fixed.metadata
@@ -183,7 +184,9 @@ def _comparable(content: ClaimContent) -> object:
     return requests, content.constraints
 
 
-def _add_if_absent(records: dict[str, RecordT], key: str, make: Callable[[], RecordT]) -> bool:
+def _add_if_absent[RecordT](
+    records: dict[str, RecordT], key: str, make: Callable[[], RecordT]
+) -> bool:
     if key in records:
         return False
     records[key] = make()

@@ -1,13 +1,11 @@
 """The fields of Deployments, webhook configurations and APIServices that describe an installation."""
 
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 import msgspec
 
 from springtide.model.own_pods import component_of, is_own
 from springtide.wire.k8s.api_resources import ApiResource
-
-T = TypeVar("T")
 
 DEPLOYMENTS: Final = ApiResource(kind="Deployment", plural="deployments", group="apps")
 API_SERVICES: Final = ApiResource(
@@ -24,7 +22,7 @@ class _Object(msgspec.Struct, frozen=True, rename="camel"):
     pass
 
 
-class ListPage(_Object, Generic[T], frozen=True):
+class ListPage[T](_Object, frozen=True):
     items: tuple[T, ...] | None = None
 
 

@@ -10,7 +10,7 @@ from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from functools import cache, partial
-from typing import TYPE_CHECKING, Any, Final, TypeVar
+from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 from msgspec.structs import replace
@@ -91,7 +91,6 @@ _SCALERS: Final = frozenset(
     {("autoscaling", "HorizontalPodAutoscaler"), ("keda.sh", "ScaledObject")}
 )
 _LIKELIEST: Final = Applying()
-T = TypeVar("T")
 
 
 class _RawList(msgspec.Struct, frozen=True):
@@ -315,7 +314,7 @@ class ObjectCollector:
         return True
 
     def _add_next_run(
-        self, applied: "AppliedObjects", name: str, raw: msgspec.Raw, source: str
+        self, applied: AppliedObjects, name: str, raw: msgspec.Raw, source: str
     ) -> None:
         # Imported late to keep start-up fast.
         from springtide.wire.k8s.controllers import cron, fields  # noqa: PLC0415
@@ -363,7 +362,7 @@ class ObjectCollector:
         else:
             self.pods = dict(sorted(self.pods.items(), key=lambda item: item[0].partition("/")))
 
-    def start_from(self, other: "ObjectCollector") -> None:
+    def start_from(self, other: ObjectCollector) -> None:
         """Take the stored nodes and pods of a collector that has nothing else, and leave it as it is."""
         self.nodes.update(other.nodes)
         self.pods.update(other.pods)
@@ -450,13 +449,13 @@ class ObjectCollector:
         has_json = any(is_manifest for _, is_manifest in self._workload_json)
         return has_json or bool(self._cron_jobs) or any(entry.is_manifest for entry in entries)
 
-    def fork(self) -> "ObjectCollector":
+    def fork(self) -> ObjectCollector:
         """Return a collector to `finish`, which leaves this one as it is."""
         return _copied(self, _workloads=_copied(self._workloads))
 
     def finish(
         self,
-        kueue_config: "KueueConfig | None" = None,
+        kueue_config: KueueConfig | None = None,
         *,
         with_queued_pods: bool = True,
         with_held_pods: bool = True,
@@ -582,7 +581,7 @@ class ObjectCollector:
             self.pods.values(), by_key, self._pod_groups, GANG_SCHEDULER
         )
 
-    def _read_kueue(self, config: "KueueConfig | None", *, with_pods: bool) -> "list[MissingPods]":
+    def _read_kueue(self, config: KueueConfig | None, *, with_pods: bool) -> list[MissingPods]:
         """Decode Kueue's objects, and return the pods that only a Workload describes."""
         if not self._kueue_items:
             return []
@@ -601,7 +600,7 @@ class ObjectCollector:
         self.problems += reader.lost_demand(uids)
         return list(reader.missing_pods(uids, {key[1:] for key in entries}))
 
-    def _expand_workloads(self, queued: "list[MissingPods]", *, with_held_pods: bool) -> None:
+    def _expand_workloads(self, queued: list[MissingPods], *, with_held_pods: bool) -> None:
         # Imported late to keep start-up fast for inputs without workloads.
         from springtide.wire.k8s.controllers.expansion import WorkloadExpander  # noqa: PLC0415
         from springtide.wire.k8s.controllers.missing import find_missing  # noqa: PLC0415
@@ -644,7 +643,7 @@ class ObjectCollector:
                 self.held_jobs.append(HeldJob(workload=held, pods=keys, is_expanded=with_held_pods))
         self._pod_groups += expander.groups
 
-    def _add_missing(self, missing: "MissingPods", expander: "WorkloadExpander") -> Iterator[str]:
+    def _add_missing(self, missing: MissingPods, expander: WorkloadExpander) -> Iterator[str]:
         """Add the pods of one workload to the manifests, and yield their keys."""
         from springtide.wire.k8s.pod_admission import templates  # noqa: PLC0415 - as above
 
@@ -794,7 +793,7 @@ class ObjectCollector:
         return is_new
 
 
-def _copied(collector: T, **others: object) -> T:
+def _copied[T](collector: T, **others: object) -> T:
     """Return a copy with containers of its own."""
     other, fields = copy.copy(collector), vars(collector)
     vars(other).update({k: v.copy() for k, v in fields.items() if isinstance(v, dict | list | set)})

@@ -8,7 +8,7 @@ import base64
 import binascii
 import re
 from collections.abc import Callable
-from typing import Any, Final, TypeAlias, TypeVar
+from typing import Any, Final, TypeAlias
 
 import msgspec
 from msgspec import inspect
@@ -25,8 +25,6 @@ from springtide.wire.kubescheduler.json_tree import (
 )
 from springtide.wire.validation import FieldPath
 
-T = TypeVar("T")
-
 _INTEGER: Final = re.compile(r"-?[0-9]{1,20}")
 _BASE64: Final = re.compile(r"[A-Za-z0-9+/]*={0,2}")
 _FLOAT32_MAX: Final = 3.4028235e38
@@ -41,7 +39,7 @@ _ZEROS: Final[dict[type, Any]] = {
 _META: Final = frozenset({"apiVersion", "kind"})
 
 
-def read(node: Any, record_type: type[T], strict_errors: StrictErrors) -> T:
+def read[T](node: Any, record_type: type[T], strict_errors: StrictErrors) -> T:
     """Convert parsed JSON to a record; a type mismatch raises SchedulerConfigError."""
     unmarshaler = _Unmarshaler(strict_errors)
     value = unmarshaler.value(node, inspect.type_info(record_type), _Location())
@@ -59,7 +57,7 @@ class _Location(msgspec.Struct, frozen=True, kw_only=True):
     fields: tuple[str, ...] = ()
     named_type: str = ""
 
-    def field(self, cls: type, name: str) -> "_Location":
+    def field(self, cls: type, name: str) -> _Location:
         owner = go_name(cls).rpartition(".")[2]
         steps = (EMBEDDED[name], name) if name in EMBEDDED else (name,)
         return _Location(
@@ -69,7 +67,7 @@ class _Location(msgspec.Struct, frozen=True, kw_only=True):
             named_type=NAMED_TYPES.get((cls, name), ""),
         )
 
-    def item(self, index: int) -> "_Location":
+    def item(self, index: int) -> _Location:
         return msgspec.structs.replace(self, path=(*self.path, index))
 
 

@@ -83,7 +83,7 @@ class PoolSpec(msgspec.Struct, frozen=True, kw_only=True):
     has_unknown_labels: bool = False
     chooses_type: bool = False
     candidate_types: tuple[str, ...] = ()
-    rules: tuple["PoolSpec", ...] = ()
+    rules: tuple[PoolSpec, ...] = ()
     attaches_efa: bool = False
     uses_instance_store: bool = False
     assumptions: tuple[str, ...] = ()

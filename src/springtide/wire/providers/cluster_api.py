@@ -89,7 +89,7 @@ class Scalable(LiveObject, frozen=True):
             or any((entry.type, entry.status) == ("Paused", "True") for entry in conditions)
         )
 
-    def paused(self) -> "Scalable":
+    def paused(self) -> Scalable:
         """Return a copy that is paused."""
         return replace(self, spec=replace(self.spec, paused=True))
 

@@ -170,7 +170,7 @@ class InvalidBodyError(DocumentError):
         self.field = field
 
 
-def read_body(data: Buffer, of: type[RequestT]) -> RequestT:
+def read_body[RequestT: msgspec.Struct](data: Buffer, of: type[RequestT]) -> RequestT:
     """Decode a request body, or raise InvalidBodyError."""
     try:
         return msgspec.json.decode(data, type=of)

@@ -173,7 +173,7 @@ def _record(text: str, pseudonyms: Pseudonyms) -> str:
 def _json(text: str, pseudonyms: Pseudonyms) -> str:
     try:
         return msgspec.json.encode(_plain(msgspec.json.decode(text), "", pseudonyms)).decode()
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         # Replace the words but keep the value malformed.
         return _tokens(text, pseudonyms)
 

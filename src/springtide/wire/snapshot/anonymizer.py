@@ -252,7 +252,7 @@ class _Anonymizer:
     def _tolerations(self, text: str) -> str:
         try:
             entries = msgspec.json.decode(text, type=list[Object] | None) or []
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             return npu_reports.MALFORMED
         # The API server accepts `Key` for `key`.
         lowered = [{k[:1].lower() + k[1:]: v for k, v in entry.items()} for entry in entries]

@@ -3,7 +3,7 @@
 It is derived from the decoders' types, so a field that planning starts to read is kept as well.
 """
 
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from typing import Final
 
 from msgspec import inspect, structs
@@ -24,7 +24,7 @@ from springtide.wire.snapshot import workloads
 from springtide.wire.snapshot.words import API_WORDS, word_set
 
 
-def _reachable(roots: Iterable[object]) -> Iterator[object]:
+def _reachable(*roots: object) -> Iterator[object]:
     """Yield the descriptions of these types and of all fields and types inside them."""
     stack: list[object] = [*inspect.multi_type_info(roots)]
     while stack:
@@ -38,26 +38,24 @@ def _reachable(roots: Iterable[object]) -> Iterator[object]:
 
 _TYPES: Final = tuple(
     _reachable(
-        [
-            *(decoder.type for decoder in DECODERS.values()),
-            # Includes the parts of pods and nodes that are decoded separately.
-            *(cls for cls in vars(schema).values() if isinstance(cls, type)),
-            *(
-                cls
-                for cls in vars(kueue_schema).values()
-                if isinstance(cls, type) and issubclass(cls, schema.ApiStruct)
-            ),
-            *ARGUMENTS.values(),
-            SchedulerConfiguration,
-            NodeGroupsDocument,
-            ProfileDocument,
-            HyperNodeSpec,
-            PartitionPolicy,
-            TopologyRequest,
-            capacity_requests.RequestSpec,
-            capacity_requests.BufferSpec,
-            capacity_requests.Status,
-        ]
+        *(decoder.type for decoder in DECODERS.values()),
+        # Includes the parts of pods and nodes that are decoded separately.
+        *(cls for cls in vars(schema).values() if isinstance(cls, type)),
+        *(
+            cls
+            for cls in vars(kueue_schema).values()
+            if isinstance(cls, type) and issubclass(cls, schema.ApiStruct)
+        ),
+        *ARGUMENTS.values(),
+        SchedulerConfiguration,
+        NodeGroupsDocument,
+        ProfileDocument,
+        HyperNodeSpec,
+        PartitionPolicy,
+        TopologyRequest,
+        capacity_requests.RequestSpec,
+        capacity_requests.BufferSpec,
+        capacity_requests.Status,
     )
 )
 # Fields that are read without a type, most of them in HAMi's device configuration.

@@ -83,7 +83,7 @@ def anonymize_volcano_config(
 def _rewrite_json(text: str, rewrite: Callable[[Any], object]) -> str:
     try:
         return text and msgspec.json.encode(rewrite(msgspec.json.decode(text))).decode()
-    except (msgspec.DecodeError, RecursionError):
+    except msgspec.DecodeError, RecursionError:
         return MALFORMED
 
 

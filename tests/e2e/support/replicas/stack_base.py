@@ -32,7 +32,7 @@ class StackBase:
 
     def try_kubectl(
         self, *arguments: str, text: str = "", user: str = "admin"
-    ) -> "subprocess.CompletedProcess[str]":
+    ) -> subprocess.CompletedProcess[str]:
         """Run kubectl without checking its exit code."""
         program = find_kubectl()
         if program is None:

@@ -24,7 +24,7 @@ ECHO_INTERVAL_S: Final = 0.25
 STALL_S: Final = 120.0
 """A session without a reply for this long counts as cut."""
 
-Session = Callable[[str], AsyncGenerator[None, None]]
+Session = Callable[[str], AsyncGenerator[None]]
 """Connects to a pod's IP address, and yields at each reply. It raises if the server cuts it."""
 
 
@@ -47,7 +47,7 @@ async def echo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> No
             writer.write(data)
 
 
-async def echo_session(address: str) -> AsyncGenerator[None, None]:
+async def echo_session(address: str) -> AsyncGenerator[None]:
     async with asyncio.timeout(STALL_S):
         reader, writer = await asyncio.open_connection(address, PORT)
     with closing(writer):
@@ -59,7 +59,7 @@ async def echo_session(address: str) -> AsyncGenerator[None, None]:
             await asyncio.sleep(ECHO_INTERVAL_S)
 
 
-async def completion(address: str, prompt_tokens: int = 1) -> AsyncGenerator[None, None]:
+async def completion(address: str, prompt_tokens: int = 1) -> AsyncGenerator[None]:
     body = {
         "prompt": [LETTER_TOKEN] * prompt_tokens,
         "max_tokens": CONTEXT_TOKENS // SLOTS,

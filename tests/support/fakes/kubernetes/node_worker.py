@@ -275,5 +275,5 @@ class NodeWorker:
                 return await action()
             except TRANSIENT_ERRORS:
                 await asyncio.sleep(RETRY_S)
-            except (NotFoundError, ConflictError):
+            except NotFoundError, ConflictError:
                 return None

@@ -73,7 +73,7 @@ class JournalHandle:
 class Prometheus:
     """A fake Prometheus that can be down."""
 
-    def __init__(self, deployment: "VirtualDeployment") -> None:
+    def __init__(self, deployment: VirtualDeployment) -> None:
         self._deployment = deployment
         self.is_down = False
 
@@ -86,7 +86,7 @@ class Prometheus:
 class MetricsClient:
     """One member's Prometheus client."""
 
-    def __init__(self, deployment: "VirtualDeployment", name: str) -> None:
+    def __init__(self, deployment: VirtualDeployment, name: str) -> None:
         self._deployment = deployment
         self._name = name
 
@@ -108,7 +108,7 @@ class MetricsClient:
 class MemberRun:
     """One process lifetime of a member."""
 
-    def __init__(self, deployment: "VirtualDeployment", index: int, *, offset_s: float) -> None:
+    def __init__(self, deployment: VirtualDeployment, index: int, *, offset_s: float) -> None:
         self.index = index
         self.name = name_of(index)
         deployment.boots += 1

@@ -44,7 +44,7 @@ class MemoryFile(GenerationFile):
 class MetricsSource:
     """What Prometheus has scraped from the running members."""
 
-    def __init__(self, deployment: "VirtualDeployment") -> None:
+    def __init__(self, deployment: VirtualDeployment) -> None:
         self._deployment = deployment
 
     async def wish(self) -> DesiredState:
@@ -68,7 +68,7 @@ class MetricsSource:
 class VirtualExecutor:
     """An executor process and its back end. Nothing else starts or restarts a member."""
 
-    def __init__(self, deployment: "VirtualDeployment", source: SourceKind) -> None:
+    def __init__(self, deployment: VirtualDeployment, source: SourceKind) -> None:
         self._deployment = deployment
         self._source = source
         self._file = MemoryFile()

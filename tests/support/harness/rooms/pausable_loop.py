@@ -7,7 +7,7 @@ import asyncio
 import contextvars
 import weakref
 from collections.abc import Callable, Coroutine
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -15,8 +15,6 @@ from springtide.runtime.virtual_time import VirtualLoop
 
 OWNER: Final = contextvars.ContextVar("owner", default="")
 """The simulated process of the current context; empty for shared work."""
-
-T = TypeVar("T")
 
 
 class DeferredCall(msgspec.Struct):
@@ -111,6 +109,6 @@ def pausable_loop() -> PausableLoop:
     return loop
 
 
-def run_pausable(work: Coroutine[Any, Any, T]) -> T:
+def run_pausable[T](work: Coroutine[Any, Any, T]) -> T:
     with asyncio.Runner(loop_factory=PausableLoop) as runner:
         return runner.run(work)

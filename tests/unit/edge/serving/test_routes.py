@@ -81,7 +81,7 @@ class Call:
         self.status = 0
         self.response_body = b""
 
-    def run(self, *, guard: RequestGuard = allow_all) -> "Call":
+    def run(self, *, guard: RequestGuard = allow_all) -> Call:
         """Run the call."""
         application = HttpApplication(
             ROUTES,

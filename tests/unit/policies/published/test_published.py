@@ -38,7 +38,7 @@ class Cluster:
             )
         )
 
-    def hold(self, pod: TracePod, *devices: int, row: int = 0) -> "Cluster":
+    def hold(self, pod: TracePod, *devices: int, row: int = 0) -> Cluster:
         self.state.take(row, shape_of(pod), devices)
         self.placer.moved(row)
         return self

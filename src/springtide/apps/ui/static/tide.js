@@ -9,7 +9,10 @@ import { details, deviceCount, list, number, panel, plural, swatch } from "ui/wi
 const BANDS = [
   ["Inference", "held by a service, such as a Deployment or a StatefulSet."],
   ["Training", "held by a Job, the job of a known operator, or a gang of bare pods."],
-  ["Reserved", "free, but kept for an evicted job or a booking. The rest of the page counts it as idle."],
+  [
+    "Reserved",
+    "free, but kept for an evicted job or a booking. The rest of the page counts it as idle.",
+  ],
   ["Idle", "free."],
   ["Other", "starting, unavailable, perhaps in use, or held by a notebook or an unknown kind."],
 ].map(([name, meaning], index) => ({ name, meaning, index, color: `tide-${name.toLowerCase()}` }));
@@ -96,7 +99,9 @@ const stacked = (devices, count) => devices.slice(0, count).reduce((sum, each) =
 /** Each area reaches down to zero, and the lower bands cover it. */
 function areas(samples, bands, x, top) {
   const area = ({ index, color }) => {
-    const steps = samples.map(([atS, devices]) => `H${x(atS)}V${top - stacked(devices, index + 1)}`);
+    const steps = samples.map(
+      ([atS, devices]) => `H${x(atS)}V${top - stacked(devices, index + 1)}`,
+    );
     const d = `M0 ${top}${steps.join("")}H${WIDTH}V${top}`;
     return h("path", { d, style: `--fill:var(--${color})` });
   };

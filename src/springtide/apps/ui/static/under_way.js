@@ -70,12 +70,17 @@ function home({ node, isHeld, isGone, users, leaving }) {
     nodeLink(node),
     " ",
     isHeld && [badge("Reserved", "info"), " "],
-    h("span", { class: "state" }, names.length ? `used by ${abbreviate(names)}` : "no device in use"),
+    h(
+      "span",
+      { class: "state" },
+      names.length ? `used by ${abbreviate(names)}` : "no device in use",
+    ),
   ];
 }
 
 function drainingWorkload({ workload, current, desired, pods }) {
-  const wish = desired === null || desired === current ? "" : `; its spec asks for ${number(desired)}`;
+  const wish =
+    desired === null || desired === current ? "" : `; its spec asks for ${number(desired)}`;
   return [
     headline(jobName(workload)),
     muted(`${number(pods.length)} of ${plural(current, "replica")} draining${wish}`),

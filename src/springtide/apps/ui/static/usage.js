@@ -66,9 +66,7 @@ export function usageView() {
       ),
       !rows.length &&
         muted(
-          usage[name].length
-            ? "Nothing matches."
-            : `No ${LISTS[name].toLowerCase()} has a device.`,
+          usage[name].length ? "Nothing matches." : `No ${LISTS[name].toLowerCase()} has a device.`,
         ),
       !hasDevices && rows.length > 0 && muted("A shared device and its cost count in part."),
     ),

@@ -138,7 +138,7 @@ class HourCounter:
             namespaces=_ranked(self._namespaces),
             labels=_ranked(self._labels),
             workloads=tuple(sorted(workloads, key=_rank)),
-            periods=tuple(map(_period, history.slices, self._slices)),
+            periods=tuple(map(_period, history.slices, self._slices, strict=False)),
         )
 
     def _add_holder(self, holder: Holder) -> None:

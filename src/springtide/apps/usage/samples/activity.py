@@ -102,7 +102,8 @@ def activity(
     whole = slice(bisect_left(history.slices, since_s, key=lambda part: part.start_s), None)
     touched = slice(bisect_right(history.slices, since_s, key=lambda part: part.end_s), None)
     # The peak of a slice that began earlier may be another holder's.
-    peak = max(np.fmax.reduce(work, initial=0), *(c.peaks[whole].max(initial=0) for c in cards))
+    peaks = (float(card.peaks[whole].max(initial=0)) for card in cards)
+    peak = max(float(np.fmax.reduce(work, initial=0)), *peaks)
     used_mib = sum(card.memory_used_mib for card in cards)
     peak_mib = sum(
         np.fmax.reduce(card.memory_peaks_mib[touched], initial=card.memory_used_mib)
@@ -120,7 +121,7 @@ def activity(
         is_measured=is_measured,
         is_enough=is_measured and recent_s >= needed_s,
         mean=float(work[known].sum()) / len(known) / 100 if len(known) else 0.0,
-        peak=min(float(peak) / 100, 1.0) if len(worked) else 0.0,
+        peak=min(peak / 100, 1.0) if len(worked) else 0.0,
         last_work_s=age_s(int(worked[-1])) if len(worked) else None,
         last_step_unix_s=window.start_s + (first + int(worked[-1])) * window.step_s
         if len(worked)

@@ -1,7 +1,5 @@
 """What Prometheus knows of each card, added up from the queries one slice at a time."""
 
-from __future__ import annotations
-
 from array import array
 from collections import defaultdict
 from collections.abc import Callable, Mapping

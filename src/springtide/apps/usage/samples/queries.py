@@ -61,7 +61,7 @@ class Window(msgspec.Struct, frozen=True, kw_only=True):
     step_s: int
 
     @classmethod
-    def before(cls, now_s: float, length_s: float) -> "Window":
+    def before(cls, now_s: float, length_s: float) -> Window:
         step_s = _STEP_S_MIN * ceil(length_s / (_SLICES_MAX * _SLICE_STEPS_MAX * _STEP_S_MIN))
         end_s = int(now_s // step_s) * step_s
         return cls(start_s=end_s - ceil(length_s / step_s) * step_s, end_s=end_s, step_s=step_s)
@@ -70,7 +70,7 @@ class Window(msgspec.Struct, frozen=True, kw_only=True):
     def steps(self) -> int:
         return (self.end_s - self.start_s) // self.step_s
 
-    def slices(self) -> list["Window"]:
+    def slices(self) -> list[Window]:
         """Return the parts of the window, the earliest first."""
         length_s = self.step_s * ceil(self.steps / _SLICES_MAX)
         return [
@@ -126,7 +126,7 @@ class Queries:
             Figure.MEMORY_FREE: self._max(device, self._of(Measure.MEMORY_FREE)),
             Figure.MEMORY_TOTAL: self._max(device, self._of(Measure.MEMORY_TOTAL)),
         }
-        return _union(map(_figure, figures, figures.values()))
+        return _union(map(_figure, figures, figures.values(), strict=False))
 
     def present(self) -> str:
         """Return the range query for the series that exist at each step."""

@@ -232,7 +232,7 @@ def _check_proxy(response: kube.ApiResponse) -> None:
         return
     try:
         status = msgspec.json.decode(response.body, type=_Status)
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return
     remedy = (
         "Grant the verb get on services/proxy in its namespace, or pass a URL."

@@ -1,9 +1,7 @@
 """Divides each step of each card in a slice among the pods that hold it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Container
-from typing import TYPE_CHECKING, Final, TypeVar
+from typing import TYPE_CHECKING, Final
 
 import numpy as np
 from numpy.typing import NDArray
@@ -16,7 +14,6 @@ if TYPE_CHECKING:
 
 Floats = NDArray[np.floating]
 _Flags = NDArray[np.bool_]
-_T = TypeVar("_T", bound=np.generic)
 LEAST: Final = float(np.finfo(np.float16).tiny)
 _FULL: Final = 100.1
 """In percent, with room for rounding."""
@@ -149,7 +146,7 @@ class Steps:
     def _max(self, rows: Floats) -> Floats:
         return self._by_card(np.maximum, rows)
 
-    def _by_card(self, combine: np.ufunc, rows: NDArray[_T]) -> NDArray[_T]:
+    def _by_card[T: np.generic](self, combine: np.ufunc, rows: NDArray[T]) -> NDArray[T]:
         by_card = rows.take(self._first, axis=0)
         # NumPy has a fast path for flat indexes only.
         combine.at(by_card.ravel(), self._cells, rows[self._further].ravel())

@@ -219,23 +219,23 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
         return ""
 
     @abstractmethod
-    def describe(self, job: "Diagnosis", /) -> str:
+    def describe(self, job: Diagnosis, /) -> str:
         """Return the verdict with its cause, as what follows "It"."""
 
-    def describe_doubted(self, job: "Diagnosis", _doubt: InputProblem, /) -> str:
+    def describe_doubted(self, job: Diagnosis, _doubt: InputProblem, /) -> str:
         """Like `describe`, but it must read neither as yes nor as never."""
         is_certain = self.is_prediction and self.verdict is not Verdict.UNKNOWN
         return f"apparently {self.describe(job)}" if is_certain else self.describe(job)
 
-    def describe_later(self, job: "Diagnosis", /) -> str:
+    def describe_later(self, job: Diagnosis, /) -> str:
         """Return the sentence that follows an overdue step."""
         return f"After that, it {self.describe(job)}."
 
-    def describe_capacity(self, _job: "Diagnosis", /) -> str:
+    def describe_capacity(self, _job: Diagnosis, /) -> str:
         """Like `describe`, for a request or a buffer, which starts no pod; or '' for the same words."""
         return ""
 
-    def reason(self, _job: "Diagnosis", /) -> str:
+    def reason(self, _job: Diagnosis, /) -> str:
         """Return the cause without the verdict, or '' if the two are worded as one."""
         return ""
 
@@ -247,14 +247,14 @@ class Cause(msgspec.Struct, frozen=True, kw_only=True):
         """Return the explanation of the pod that decides, on its own."""
         return None
 
-    def evidence(self, _job: "Diagnosis", /) -> tuple[str, ...]:
+    def evidence(self, _job: Diagnosis, /) -> tuple[str, ...]:
         alone = self.explained_pod()
         return alone.obstacle.evidence if alone and alone.obstacle else ()
 
-    def remedies(self, _job: "Diagnosis", /) -> Sequence[Remedy]:
+    def remedies(self, _job: Diagnosis, /) -> Sequence[Remedy]:
         return ()
 
-    def advice(self, job: "Diagnosis", /) -> Iterator[Advice]:
+    def advice(self, job: Diagnosis, /) -> Iterator[Advice]:
         """Yield what would help, in the order to try it."""
         for remedy in sorted(self.remedies(job), key=lambda remedy: remedy.changes_job):
             yield Advice(kind=remedy.kind, text=sentence(remedy.text))

@@ -3,7 +3,6 @@
 from collections import Counter
 from collections.abc import Sequence
 from functools import cached_property
-from typing import TypeVar
 
 from msgspec.structs import replace
 
@@ -22,8 +21,6 @@ from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod
 from springtide.state.preemption import is_predictable
 
-LacksRoomT = TypeVar("LacksRoomT", bound=LacksRoom)
-
 
 class CauseDetails:
     """Finds the details for the `pending` pods of one job."""
@@ -34,7 +31,7 @@ class CauseDetails:
         self._planned = planned
         self._pending = pending
 
-    def with_pod(self, cause: LacksRoomT) -> LacksRoomT:
+    def with_pod[LacksRoomT: LacksRoom](self, cause: LacksRoomT) -> LacksRoomT:
         """Add the explanation of a pod that the existing nodes have no room for."""
         pod, advises = self._deciding_pod, self._cluster.advises
         is_contested = advises and self._cluster.holders.has_rival(pod)

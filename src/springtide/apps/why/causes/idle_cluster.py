@@ -78,11 +78,11 @@ class IdleClusters:
         return EmptiedNodes(self._evaluation)
 
     @cached_property
-    def _with_all(self) -> "IdleCluster":
+    def _with_all(self) -> IdleCluster:
         return IdleCluster(self._evaluation, self._jobs, self._groups)
 
     @cached_property
-    def _with_independent(self) -> "IdleCluster":
+    def _with_independent(self) -> IdleCluster:
         jobs = list(filter(self._is_independent, self._jobs))
         if jobs == self._jobs:
             return self._with_all

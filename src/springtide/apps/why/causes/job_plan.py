@@ -46,7 +46,7 @@ class JobPlanner:
         self._whole = whole
         self._plans: dict[frozenset[int], JobPlan] = {}
 
-    def plan_for(self, pods: Sequence[Pod]) -> "JobPlan":
+    def plan_for(self, pods: Sequence[Pod]) -> JobPlan:
         related = self._related(pods)
         key = frozenset(related)
         if key not in self._plans:

@@ -66,7 +66,7 @@ def with_moves_first(entry: PodWhy, evaluation: Evaluation, clock: Clock, now_s:
 
 def _recommend(
     evaluation: Evaluation, keys: Collection[str], clock: Clock, now_s: float
-) -> "Moves | None":
+) -> Moves | None:
     if evaluation.decoded.capacity_buffers:
         # A job need not wait for a buffer, but a moved pod must leave it its room.
         evaluation = evaluate(evaluation.given, evaluation.policies, scope=None)

@@ -95,7 +95,7 @@ class OwnPods(Cause, frozen=True, kw_only=True):
     kind: ClassVar[str] = "OwnPods"
     takes_news: ClassVar[bool] = False
 
-    def beside(self, offer: NodeOffer | None) -> "OwnPods":
+    def beside(self, offer: NodeOffer | None) -> OwnPods:
         """Return the cause of a job that would also start on new nodes, if there is such an `offer`."""
         if offer is None:
             return self

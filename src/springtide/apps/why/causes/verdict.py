@@ -204,12 +204,10 @@ class JobEvaluator:
         return replace(diagnosis, cause=cause, starting=0, stall=stall), problems
 
     @cached_property
-    def _after_evictions(self) -> "JobEvaluator":
+    def _after_evictions(self) -> JobEvaluator:
         return self._in(self._evaluation.after_evictions, self._cluster.jobs, advises=False)
 
-    def _in(
-        self, other: Evaluation, jobs: Sequence[SelectedJob], *, advises: bool
-    ) -> "JobEvaluator":
+    def _in(self, other: Evaluation, jobs: Sequence[SelectedJob], *, advises: bool) -> JobEvaluator:
         """Return the evaluator of a hypothetical cluster."""
         clock = self._cluster.clock
         planner = JobPlanner(other, clock, None)

@@ -172,7 +172,7 @@ class PodBlocked(Cause, frozen=True, kw_only=True):
     kind: ClassVar[str] = "PodBlocked"
 
     @classmethod
-    def by(cls, gap: Gap) -> "PodBlocked":
+    def by(cls, gap: Gap) -> PodBlocked:
         verdict = Verdict.WAITS_FOR_NODES if gap.passes else Verdict.NEVER
         outlook = Outlook.WAITING if gap.passes else Outlook.BLOCKED
         return cls(

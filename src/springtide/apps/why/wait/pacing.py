@@ -75,7 +75,7 @@ def can_matter(kind: str, before: bytes | None, after: bytes | None) -> bool:
             return False
         essence, cache = _node_essence if kind == "Node" else _pod_essence, DecodeCache()
         return essence(before, cache) != essence(after, cache)
-    except (SpringtideError, MsgspecError):
+    except SpringtideError, MsgspecError:
         return True
 
 

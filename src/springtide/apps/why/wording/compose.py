@@ -67,7 +67,7 @@ class ClassExplanation(msgspec.Struct, frozen=True, kw_only=True):
     needs_new_node: bool = True
     """False if its obstacle costs nothing to remove, and nobody is known to add a node."""
 
-    def with_nodes_second(self) -> "ClassExplanation":
+    def with_nodes_second(self) -> ClassExplanation:
         """Put the first change to what is there before the new nodes."""
         first = [item for item in self.changes if item.kind is not ChangeKind.ADD_NODE][:1]
         changes = (*first, *(item for item in self.changes if item not in first))

@@ -1,7 +1,7 @@
 """Counts placed pods by topology domain, for all orders at once. Every inter-pod rule reads one."""
 
 from collections.abc import Mapping, Sequence
-from typing import Final, TypeVar, cast
+from typing import Final, cast
 
 import msgspec
 import numpy as np
@@ -12,7 +12,6 @@ from springtide.model.columns import Bool, Float32, Int64, Rows, dot
 from springtide.model.ledger import Ledger
 
 _FEW_DOMAINS: Final = 8
-_ScalarT = TypeVar("_ScalarT", bound=np.generic)
 
 
 class NotModelledError(Exception):
@@ -26,10 +25,12 @@ def true_cells(mask: Bool) -> tuple[Rows, Rows]:
     return rows, cells - rows * mask.shape[1]
 
 
-def pick(table: npt.NDArray[_ScalarT], first: Rows, second: Rows) -> npt.NDArray[_ScalarT]:
+def pick[ScalarT: np.generic](
+    table: npt.NDArray[ScalarT], first: Rows, second: Rows
+) -> npt.NDArray[ScalarT]:
     """Return `table[first, second]` of three dimensions, twice as fast."""
     _, height, width = table.shape
-    rows: npt.NDArray[_ScalarT] = table.reshape(-1, width).take(first * height + second, axis=0)
+    rows: npt.NDArray[ScalarT] = table.reshape(-1, width).take(first * height + second, axis=0)
     return rows
 
 
@@ -72,10 +73,10 @@ class Domains:
         sums = np.bincount(self._all, values, self._all_size).astype(np.int64)
         return sums[self._own], np.delete(sums, self._own)
 
-    def by_node(self, values: npt.NDArray[_ScalarT]) -> npt.NDArray[_ScalarT]:
+    def by_node[ScalarT: np.generic](self, values: npt.NDArray[ScalarT]) -> npt.NDArray[ScalarT]:
         """Turn [O, D] into [O, N]."""
         if self._members is not None and values.dtype == np.float32:
-            return cast("npt.NDArray[_ScalarT]", dot(cast("Float32", values), self._members))
+            return cast("npt.NDArray[ScalarT]", dot(cast("Float32", values), self._members))
         return values[:, 1:] if self._is_per_row else values.take(self.codes, axis=1)
 
     def count(self, nodes: Float32) -> Float32:

@@ -72,7 +72,7 @@ class _Lockstep:
         self._nodes = np.full((count, self._end), PENDING)
         self._placed_at = np.zeros((count, self._end), np.intp)
         self._joined_at = np.full((count, problem.new_nodes), np.iinfo(np.intp).max)
-        self._is_sampled = nodes > max(problem.samples.min(), NODES_MIN)
+        self._is_sampled = nodes > max(int(problem.samples.min()), NODES_MIN)
         self._is_random = orders.numbers != LIKELY
         self._step = 0
 

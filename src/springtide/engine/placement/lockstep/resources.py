@@ -220,7 +220,7 @@ def _scored(
     return scored
 
 
-def _claims(scope: Scope) -> "Claims | None":
+def _claims(scope: Scope) -> Claims | None:
     if not any(scope.tables.claims_devices(workload.pod_class) for workload in scope.workloads):
         return None
     # The allocator is loaded only for pods that need it.

@@ -110,7 +110,7 @@ class _Images:
         # The images that score nowhere share the first table.
         tables, numbers = [np.zeros((len(sizes), len(sets)), np.int16)], dict.fromkeys(keys, 0)
         for images, weight in numbers:
-            if image_scores(images, ledger, sizes[0])[sets].any():
+            if image_scores(images, ledger, int(sizes[0]))[sets].any():
                 if len(tables) * tables[0].size > _IMAGE_CELLS_MAX:
                     raise NotModelledError
                 numbers[images, weight] = len(tables)

@@ -131,7 +131,7 @@ class ClaimsCheck:
             return None
         allocated = claim_allocations(solution, node=ledger.names[row])
         # The claim for extended resources, if there is one, comes last.
-        fresh = map(HeldClaim, (*self._keys, ""), allocated)
+        fresh = map(HeldClaim, (*self._keys, ""), allocated, strict=False)
         return (*self._reused, *fresh)
 
     def headroom(self, ledger: Ledger, rows: Rows, limits: Int64) -> Int64:

@@ -42,8 +42,8 @@ class DynamicResources:
     def __init__(
         self,
         objects: DraObjects | None = None,
-        selectors: "DeviceSelectors | None" = None,
-        pools: "PoolIndex | None" = None,
+        selectors: DeviceSelectors | None = None,
+        pools: PoolIndex | None = None,
     ) -> None:
         assert objects is None or selectors is not None, "DRA objects require a selector evaluator"
         self._objects = objects
@@ -53,7 +53,7 @@ class DynamicResources:
         """The extended resources backed by a DeviceClass."""
 
     @cached_property
-    def allocator(self) -> "ClaimAllocator":
+    def allocator(self) -> ClaimAllocator:
         from springtide.engine.scheduler.dra.allocator import ClaimAllocator  # noqa: PLC0415
 
         assert self._objects is not None

@@ -116,8 +116,8 @@ class Framework:
         config: FrameworkConfig | None = None,
         storage: StorageObjects | None = None,
         devices: DraObjects | None = None,
-        selectors: "DeviceSelectors | None" = None,
-        pools: "PoolIndex | None" = None,
+        selectors: DeviceSelectors | None = None,
+        pools: PoolIndex | None = None,
     ) -> None:
         config = config or FrameworkConfig()
         self.storage = storage
@@ -338,7 +338,7 @@ class Framework:
             return ()
         return self._volume_binding.reserve(info, ledger, row)
 
-    def claims_check(self, prepared: PreFilterState) -> "tuple[int, ClaimsCheck | None]":
+    def claims_check(self, prepared: PreFilterState) -> tuple[int, ClaimsCheck | None]:
         """Return the DynamicResources plugin code and its check, which is None if skipped."""
         for code, check in prepared.usage_checks:
             if self.plugins[code - FIRST_PLUGIN] is self.dra_plugin:

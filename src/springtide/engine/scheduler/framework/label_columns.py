@@ -41,7 +41,7 @@ class LabelColumns:
         column = self._column(key)
         return column.codes, len(column.values)
 
-    def _column(self, key: str) -> "_Column":
+    def _column(self, key: str) -> _Column:
         column = self._columns.get(key)
         if column is None:
             column = self._columns[key] = _Column(key)

@@ -4,15 +4,12 @@ It lets pod classes with different requests share compiled tolerations and affin
 """
 
 from collections.abc import Callable, Hashable
-from typing import Final, Generic, TypeVar
+from typing import Final
 
 ENTRIES_MAX: Final = 1024
 
-KeyT = TypeVar("KeyT", bound=Hashable)
-ValueT = TypeVar("ValueT")
 
-
-class LedgerCache(Generic[KeyT, ValueT]):
+class LedgerCache[KeyT: Hashable, ValueT]:
     """A cache that is cleared when it is full or its owner changes."""
 
     __slots__ = ("_owner", "_values")

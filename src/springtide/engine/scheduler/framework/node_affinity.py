@@ -71,13 +71,13 @@ class NodeAffinity:
             return None
         return self._compiled(spec, ledger).own.where(ledger, selected)
 
-    def _compiled(self, spec: PodSpec, ledger: Ledger) -> "_NodeAffinityCheck":
+    def _compiled(self, spec: PodSpec, ledger: Ledger) -> _NodeAffinityCheck:
         labelsets = ledger.labelsets
         columns = columns_of(labelsets)
         key = (spec.node_selector, spec.required_node_terms)
         return self._cache.get(labelsets, key, lambda: self._conditions(spec, columns))
 
-    def _conditions(self, spec: PodSpec, columns: LabelColumns) -> "_NodeAffinityCheck":
+    def _conditions(self, spec: PodSpec, columns: LabelColumns) -> _NodeAffinityCheck:
         added = (
             None
             if self._added_terms is None

@@ -43,7 +43,7 @@ class Conjunction(msgspec.Struct, frozen=True, kw_only=True):
         """Return whether the requirements depend on the hostname or on fields."""
         return bool(self.fields) or any(key == HOSTNAME_LABEL for key, _ in self.labels)
 
-    def combine(self, other: "Conjunction") -> "Conjunction":
+    def combine(self, other: Conjunction) -> Conjunction:
         return Conjunction(labels=self.labels + other.labels, fields=self.fields + other.fields)
 
 

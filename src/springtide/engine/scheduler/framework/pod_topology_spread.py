@@ -91,7 +91,7 @@ class PodTopologySpread:
         constraints: Sequence[tuple[SpreadConstraint, Selector]],
         info: PodInfo,
         ledger: Ledger,
-    ) -> "_SpreadCheck":
+    ) -> _SpreadCheck:
         masks = self.counted([constraint for constraint, _ in constraints], info, ledger)
         spread = []
         for (constraint, selector), counted in zip(constraints, masks, strict=True):

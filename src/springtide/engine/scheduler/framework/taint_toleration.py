@@ -2,7 +2,6 @@
 
 from collections.abc import Callable, Hashable, Sequence
 from itertools import chain
-from typing import Generic, TypeVar
 
 import numpy as np
 
@@ -19,12 +18,10 @@ from springtide.engine.scheduler.framework.pod_info import PodInfo
 from springtide.model.columns import Bool, Int32, Interner
 from springtide.model.ledger import Ledger
 
-KeyT = TypeVar("KeyT", bound=Hashable)
-
 Taints = tuple[Taint, ...]
 
 
-class InternedPredicate(Generic[KeyT]):
+class InternedPredicate[KeyT: Hashable]:
     """A predicate evaluated lazily, once per interned value.
 
     Thousands of nodes typically share a few dozen taint sets.
@@ -65,7 +62,7 @@ class TaintToleration:
         """Return which rows have an untolerated taint."""
         return self._evaluate(info, ledger).evaluate(ledger, selected).rejected
 
-    def _evaluate(self, info: PodInfo, ledger: Ledger) -> "_TaintCheck":
+    def _evaluate(self, info: PodInfo, ledger: Ledger) -> _TaintCheck:
         tolerations, taintsets = info.spec.tolerations, ledger.taintsets
 
         def make() -> _TaintCheck:

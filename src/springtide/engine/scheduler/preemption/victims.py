@@ -71,7 +71,7 @@ def find_victims(
     ]
 
 
-def _evaluate(runner: FilterRunner, trials: Sequence["_NodeDryRun"]) -> FilterResults:
+def _evaluate(runner: FilterRunner, trials: Sequence[_NodeDryRun]) -> FilterResults:
     return runner.filter_rows(np.array([trial.row for trial in trials], np.intp))
 
 

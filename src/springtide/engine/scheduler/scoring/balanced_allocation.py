@@ -66,7 +66,8 @@ def _deviation(utilizations: Sequence[Float64], included: Sequence[Bool]) -> Flo
         of_two: Float64 = np.abs(utilizations[0] - utilizations[1]) * half
         return of_two
     values, flags = np.split(np.array(np.broadcast_arrays(*utilizations, *included)), 2)
-    fractions, counted, count = values * flags, flags != 0, flags.sum(axis=0)
+    fractions, counted = values * flags, flags != 0
+    count = counted.sum(axis=0)
     span = fractions.max(axis=0) - np.where(counted, fractions, 1.0).min(axis=0)
     distances = (fractions - sum(fractions) / or_one(count)) * counted
     general = np.sqrt(sum(distances * distances) / or_one(count))

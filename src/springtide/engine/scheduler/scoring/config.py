@@ -1,6 +1,6 @@
 """The scoring settings of a scheduler profile."""
 
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
@@ -96,10 +96,7 @@ def with_bin_packing(config: ScoringConfig) -> ScoringConfig:
     return msgspec.structs.replace(config, strategy=strategy, default_spread=())
 
 
-ArgsT = TypeVar("ArgsT")
-
-
-def _plugin_args(profile: SchedulerProfile, name: str, default: ArgsT) -> ArgsT:
+def _plugin_args[ArgsT](profile: SchedulerProfile, name: str, default: ArgsT) -> ArgsT:
     args = profile.arguments(name)
     return args if isinstance(args, type(default)) else default
 

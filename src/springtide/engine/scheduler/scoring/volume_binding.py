@@ -57,7 +57,7 @@ class VolumeBindingScore:
         by_capacity = self._average(self._usage_by_capacity(delayed, ledger, selected), len(zeros))
         return unnormalized(np.where(has_volume, by_volume, by_capacity))
 
-    def _average(self, usages: dict[str, "_StorageUsage"], rows: int) -> Int64:
+    def _average(self, usages: dict[str, _StorageUsage], rows: int) -> Int64:
         """Return the average over the storage classes of each row."""
         sums: Int64 = np.zeros(rows, np.int64)
         classes: Int64 = np.zeros(rows, np.int64)
@@ -68,7 +68,7 @@ class VolumeBindingScore:
 
     def _usage_by_capacity(
         self, delayed: DelayedClaims, ledger: Ledger, selected: RowSelection
-    ) -> dict[str, "_StorageUsage"]:
+    ) -> dict[str, _StorageUsage]:
         columns = columns_of(ledger.labelsets)
         usages: dict[str, _StorageUsage] = {}
         for claim in delayed.claims:

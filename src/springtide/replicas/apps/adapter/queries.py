@@ -78,7 +78,7 @@ def _matchers(metric: MetricDefinition, key: SampleKey | None) -> list[LabelMatc
     return [LabelMatcher(label=label, value=value) for label, value in pairs]
 
 
-def _timestamps(elements: Iterable[VectorElement]) -> Generator[tuple[_Key, float], None, None]:
+def _timestamps(elements: Iterable[VectorElement]) -> Generator[tuple[_Key, float]]:
     for element in elements:
         del element.metric[TIMESTAMP_LABEL]
         yield frozenset(element.metric.items()), float(element.value[1])
@@ -86,7 +86,7 @@ def _timestamps(elements: Iterable[VectorElement]) -> Generator[tuple[_Key, floa
 
 def _samples(
     elements: Iterable[VectorElement], times: dict[_Key, float]
-) -> Generator[LabeledSample, None, None]:
+) -> Generator[LabeledSample]:
     for element in elements:
         element.metric.pop(_NAME, None)
         sampled_s = times.get(frozenset(element.metric.items()))

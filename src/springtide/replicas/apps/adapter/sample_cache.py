@@ -94,7 +94,7 @@ class SampleCache:
             task.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
 
-    async def _refresh(self, entry: "_CacheEntry") -> None:
+    async def _refresh(self, entry: _CacheEntry) -> None:
         metric = entry.metric
         try:
             entry.table = await self._query(metric, None)
@@ -111,7 +111,7 @@ class SampleCache:
         finally:
             entry.task, entry.was_queried = None, True
 
-    async def _query_narrow(self, entry: "_CacheEntry", key: SampleKey) -> SampleTable | None:
+    async def _query_narrow(self, entry: _CacheEntry, key: SampleKey) -> SampleTable | None:
         """Query one workload, or return None on failure. Concurrent callers share the query."""
         task = entry.narrow_tasks.get(key)
         if task is None:
@@ -119,7 +119,7 @@ class SampleCache:
             task.add_done_callback(lambda _: entry.narrow_tasks.pop(key, None))
         return await asyncio.shield(task)
 
-    async def _run_narrow_query(self, entry: "_CacheEntry", key: SampleKey) -> SampleTable | None:
+    async def _run_narrow_query(self, entry: _CacheEntry, key: SampleKey) -> SampleTable | None:
         try:
             async with asyncio.timeout(QUEUE_TIMEOUT_S):
                 await entry.slots.acquire()
@@ -162,7 +162,7 @@ class SampleCache:
                 return table
             await asyncio.sleep(0)
 
-    def _log_outcome(self, entry: "_CacheEntry", error: str) -> None:
+    def _log_outcome(self, entry: _CacheEntry, error: str) -> None:
         """Log each distinct error once, and the recovery from it."""
         if error and error != entry.error:
             self._log("query_failed", is_fault=True, metric=entry.metric.name, message=error)

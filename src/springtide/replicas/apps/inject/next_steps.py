@@ -19,7 +19,7 @@ class NextStep(NamedTuple):
 
     text: str
     lines: tuple[str, ...] = ()
-    alternative: "NextStep | None" = None
+    alternative: NextStep | None = None
 
 
 def next_steps(chart: Chart, earlier: Sequence[Document]) -> Iterator[NextStep]:

@@ -49,7 +49,7 @@ class ProxiedPort(NamedTuple):
     proxy: int
     server: int
 
-    def without_proxy(self) -> "ProxiedPort":
+    def without_proxy(self) -> ProxiedPort:
         return self._replace(proxy=self.original, server=self.original)
 
 

@@ -50,7 +50,7 @@ class Chart:
         self.pod = target.value.spec.template.spec
         self.labels = target.value.spec.template.metadata.labels
 
-    def with_workload(self, workload: Document) -> "Chart":
+    def with_workload(self, workload: Document) -> Chart:
         (target,) = scaling_objects([SourcedObject(workload, self.target.origin)]).workloads
         return Chart(self.objects, target, self.namespace)
 

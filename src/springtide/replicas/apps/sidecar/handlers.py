@@ -2,7 +2,7 @@
 
 import hmac
 from collections.abc import Awaitable, Callable
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 from prometheus_client import CollectorRegistry
@@ -59,8 +59,6 @@ _NO_TOKEN: Final = text_response(
     f"volume at {ADMIN_FOLDER}; or set process.tokenFile, and send that token.",
     401,
 )
-
-T = TypeVar("T")
 
 
 class SidecarHandlers:
@@ -230,7 +228,7 @@ class SidecarHandlers:
         )
         return "Recovery recorded."
 
-    def _override_route(
+    def _override_route[T](
         self, endpoint: Endpoint, kind: type[T], apply: Callable[[T], Awaitable[str]]
     ) -> Route:
         async def handle(request: HttpRequest) -> HttpResponse:

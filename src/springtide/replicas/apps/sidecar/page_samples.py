@@ -60,7 +60,7 @@ def read_ended(lines: list[str], gauges: list[str]) -> EndedRequests | None:
         for histogram, selected in selectors.items():
             counts += _select(find_samples(lines, f"{histogram}_count"), selected)
             sums_s += _select(find_samples(lines, f"{histogram}_sum"), selected)
-    except (ValueError, IndexError):
+    except ValueError, IndexError:
         return None
     if not counts or not sums_s or not math.isfinite(sum(counts) + sum(sums_s)):
         return None

@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from contextlib import closing, suppress
-from typing import Final, TypeVar
+from typing import Final
 
 from springtide.edge.http import HttpError
 from springtide.replicas.wire import haproxy
@@ -15,8 +15,6 @@ OLD_WORKER_ANSWER_S_MAX: Final = 1.0
 RETRY_S: Final = 0.1
 RETRY_S_MAX: Final = 2.0
 """The socket fails for a moment during a reload, and a worker may exit while it is asked."""
-
-T = TypeVar("T")
 
 
 class ProxyError(HttpError):
@@ -76,7 +74,7 @@ class ProxySocket:
         with suppress(OSError):
             await self._send("reload")
 
-    async def _retry(self, call: Callable[[], Awaitable[T]]) -> T:
+    async def _retry[T](self, call: Callable[[], Awaitable[T]]) -> T:
         loop = asyncio.get_running_loop()
         deadline_s = loop.time() + RETRY_S_MAX
         while True:

@@ -6,8 +6,6 @@ failure leaves the count unknown. A server is idle once every reading for the qu
 timely 0, with request counters that stand still.
 """
 
-from __future__ import annotations
-
 import asyncio
 import math
 import re

@@ -6,7 +6,7 @@ has a default.
 
 from base64 import b64encode
 from collections.abc import Mapping, Sequence
-from typing import Final, TypeAlias, TypeVar
+from typing import Final, TypeAlias
 
 import msgspec
 
@@ -14,7 +14,6 @@ from springtide.replicas.store.errors import StoreDataError
 
 Fields: TypeAlias = Mapping[str, object]
 
-T = TypeVar("T")
 
 DELETE: Final = "DELETE"
 
@@ -70,7 +69,7 @@ class GatewayStatus(msgspec.Struct, frozen=True, kw_only=True):
     """An error, in `message` or `error`; streaming calls nest it in `error`."""
 
     message: str = ""
-    error: "str | GatewayStatus" = ""
+    error: str | GatewayStatus = ""
 
     @property
     def error_message(self) -> str:
@@ -106,7 +105,7 @@ class WatchLine(msgspec.Struct, frozen=True, kw_only=True):
     error: GatewayStatus | None = None
 
 
-def decode_response(body: bytes, response_type: type[T], path: str) -> T:
+def decode_response[T](body: bytes, response_type: type[T], path: str) -> T:
     """Decode a response, or raise StoreDataError."""
     try:
         return msgspec.json.decode(body, type=response_type, strict=False)

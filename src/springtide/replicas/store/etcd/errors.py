@@ -89,5 +89,5 @@ def _classify(status: int, message: str, *, has_user: bool) -> StoreFault:
 def _error_message(body: bytes) -> str | None:
     try:
         return msgspec.json.decode(body, type=GatewayStatus).error_message or None
-    except (msgspec.DecodeError, UnicodeDecodeError):
+    except msgspec.DecodeError, UnicodeDecodeError:
         return None

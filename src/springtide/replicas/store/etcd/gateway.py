@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import AsyncGenerator, AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 import httpx2
 
@@ -27,7 +27,6 @@ from springtide.replicas.store.etcd.config import EtcdConfig
 
 PASSWORD_BYTES_MAX: Final = 64 << 10
 
-T = TypeVar("T")
 
 RESPONSE_BYTES_MAX: Final = 64 << 20
 CONNECTIONS_MAX: Final = 8
@@ -92,7 +91,7 @@ class EtcdGateway:
     async def close(self) -> None:
         await self._client.aclose()
 
-    async def request(self, path: str, fields: Fields, response_type: type[T]) -> T:
+    async def request[T](self, path: str, fields: Fields, response_type: type[T]) -> T:
         """Send a request and decode the response, or raise StoreFault."""
         token = self._credentials.token
         try:
@@ -101,7 +100,7 @@ class EtcdGateway:
             await self._authenticate(token)
             return await self._request_once(path, fields, response_type)
 
-    async def with_failover(self, call: Callable[[], Awaitable[T]], *, after_s: float) -> T:
+    async def with_failover[T](self, call: Callable[[], Awaitable[T]], *, after_s: float) -> T:
         """Run an idempotent call, and retry it at the next endpoint if this one fails or hangs."""
         if len(self._config.endpoints) > 1:
             index = self._endpoint_index
@@ -126,7 +125,7 @@ class EtcdGateway:
             finally:
                 await chunks.aclose()
 
-    async def _request_once(self, path: str, fields: Fields, response_type: type[T]) -> T:
+    async def _request_once[T](self, path: str, fields: Fields, response_type: type[T]) -> T:
         timeout_s, request = self._config.timeout_s, encode_request(fields)
         index = self._endpoint_index
         try:

@@ -3,15 +3,13 @@
 from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from math import ceil
-from typing import Final, TypeVar
+from typing import Final
 
 import msgspec
 
 from springtide.replicas.store.etcd.api import Fields, KeepAliveResponse, LeaseResponse
 from springtide.replicas.store.etcd.errors import LeaseExpiredError
 from springtide.replicas.store.etcd.gateway import EtcdGateway
-
-T = TypeVar("T")
 
 TXN: Final = "/v3/kv/txn"
 _FAILOVER_PARTS: Final = 9
@@ -26,7 +24,7 @@ class EtcdLeases:
     def __init__(self, gateway: EtcdGateway) -> None:
         self._gateway = gateway
 
-    async def run_txn(self, txn: Fields, response_type: type[T]) -> T:
+    async def run_txn[T](self, txn: Fields, response_type: type[T]) -> T:
         return await self._gateway.request(TXN, txn, response_type)
 
     async def grant(self, ttl_s: float) -> int:
@@ -44,7 +42,7 @@ class EtcdLeases:
             return False
         return response.result.ttl_s > 0
 
-    async def with_failover(self, renew: Callable[[], Awaitable[T]], *, ttl_s: float) -> T:
+    async def with_failover[T](self, renew: Callable[[], Awaitable[T]], *, ttl_s: float) -> T:
         """Run a renewal so that one hung endpoint does not cost the lease."""
         return await self._gateway.with_failover(renew, after_s=ttl_s / _FAILOVER_PARTS)
 

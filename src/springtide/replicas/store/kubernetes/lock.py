@@ -98,7 +98,7 @@ class FencedLeaseLock:
                 lease = await self._cluster.replace_lease(
                     replace(held.lease, renewed=self._timing.lease_timestamp())
                 )
-            except (cluster_errors.ConflictError, NotFoundError):
+            except cluster_errors.ConflictError, NotFoundError:
                 held = replace(held, lease=await self._reread(held))
                 continue
             self._observed.observe(lease, sent_s)
@@ -153,7 +153,7 @@ class FencedLeaseLock:
         write = self._cluster.replace_lease if lease.version else self._cluster.create_lease
         try:
             written = await write(lease)
-        except (cluster_errors.ConflictError, NotFoundError):
+        except cluster_errors.ConflictError, NotFoundError:
             return None
         self._observed.observe(written, sent_s)
         return written

@@ -48,7 +48,7 @@ class RecordsMap(StoreConfigMap):
     async def _try_patch(self, index: int, record: ProtectionRecord) -> bool:
         try:
             await self._cluster.patch_data(self._target, record_data(index, record))
-        except (cluster_errors.ConflictError, NotFoundError):
+        except cluster_errors.ConflictError, NotFoundError:
             # Even an unconditional patch can conflict under heavy contention.
             return False
         return True

@@ -79,7 +79,7 @@ class StatusMap(StoreConfigMap):
         target = replace(self._target, uid=config.uid, version=config.version)
         try:
             await self._cluster.patch_data(target, data)
-        except (cluster_errors.ConflictError, NotFoundError):
+        except cluster_errors.ConflictError, NotFoundError:
             return False
         return True
 

@@ -152,7 +152,7 @@ class KubernetesStore:
         with translate_errors():
             try:
                 return (await self._cluster.read_scale(owner)).desired
-            except (cluster_errors.ForbiddenError, cluster_errors.NotFoundError):
+            except cluster_errors.ForbiddenError, cluster_errors.NotFoundError:
                 return None
 
     async def autoscaler_minimum(self) -> int:
@@ -160,7 +160,7 @@ class KubernetesStore:
         with translate_errors():
             try:
                 hpa = await self._cluster.read(_HPA, config.workload, namespace=config.namespace)
-            except (cluster_errors.ForbiddenError, cluster_errors.NotFoundError):
+            except cluster_errors.ForbiddenError, cluster_errors.NotFoundError:
                 return 0
         target = hpa.spec.scale_target_ref
         if (target.kind, target.name) != (config.kind, config.workload):

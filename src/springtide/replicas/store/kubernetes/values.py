@@ -56,7 +56,7 @@ class ValuesMap(StoreConfigMap):
         target = replace(self._target, uid=config.uid, version=config.version)
         try:
             return await self._cluster.patch_data(target, value_data(key, text))
-        except (cluster_errors.ConflictError, NotFoundError):
+        except cluster_errors.ConflictError, NotFoundError:
             return None
 
     async def _try_create(self, key: ValueKey, text: str) -> ConfigMap | None:

@@ -2,7 +2,6 @@
 
 from collections.abc import Iterable
 from enum import Enum, auto
-from typing import TypeVar
 
 from springtide.base.resource_version import is_older
 from springtide.edge.cluster import (
@@ -23,8 +22,6 @@ from springtide.replicas.store.events import MembersRead, ValuesRead
 from springtide.replicas.store.kubernetes.observed_lease import ObservedLease
 from springtide.replicas.wire.config_maps import read_values
 from springtide.replicas.wire.pods import PodIndexing, ReplicaPod, member_of, workload_pod
-
-T = TypeVar("T")
 
 
 class WatchedResource(Enum):
@@ -91,7 +88,7 @@ class KubernetesWatchCache:
     def has_values(self) -> bool:
         return WatchedResource.VALUES in self._synced
 
-    def track(self, resource: WatchedResource, event: InformerEvent[T]) -> bool:
+    def track[T](self, resource: WatchedResource, event: InformerEvent[T]) -> bool:
         """Track a watch's state; return whether the cache has just become valid."""
         was_valid = self.is_valid
         match event:
@@ -131,7 +128,7 @@ class KubernetesWatchCache:
         revisions = {pod.revision for pod in pods if pod.revision}
         return MembersRead(tuple(members), is_updating=len(revisions) > 1, pods=pods)
 
-    def _put(self, by_pod: dict[str, T], key: str, value: T | None) -> None:
+    def _put[T](self, by_pod: dict[str, T], key: str, value: T | None) -> None:
         """Update what is known of a pod. Most pod status updates leave it unchanged."""
         if by_pod.get(key) != value:
             self.pod_changes += 1

@@ -7,7 +7,7 @@ watches catch up.
 
 import asyncio
 from collections.abc import Awaitable, Callable
-from typing import Final, Never, TypeVar
+from typing import Final, Never
 
 import msgspec
 
@@ -42,8 +42,6 @@ from springtide.replicas.store.kubernetes.watch_cache import (
 from springtide.replicas.store.port import MEMBERS_S_MIN
 from springtide.replicas.store.watched_folders import WatchedFolders
 from springtide.replicas.wire.pods import ReplicaPod
-
-T = TypeVar("T")
 
 WAIT_S_MIN: Final = 0.001
 """Avoids a busy loop when timers fire slightly early."""
@@ -98,7 +96,7 @@ class KubernetesWatcher:
                 group.create_task(work)
         raise AssertionError("the watches never return")
 
-    async def _watch(
+    async def _watch[T](
         self,
         resource: WatchedResource,
         kind: TypedResource[T],

@@ -1,7 +1,6 @@
 """Gives each manifest of a workload the content that applying it leaves in the cluster."""
 
 from collections.abc import Callable, Mapping
-from typing import TypeVar
 
 import msgspec
 
@@ -10,8 +9,6 @@ from springtide.wire.k8s.admission_input import Applying, WorkloadPatch
 from springtide.wire.k8s.controllers.appliers import Update
 from springtide.wire.k8s.controllers.apply import merge_patch
 from springtide.wire.k8s.decode_cache import decode_typed, decode_untyped
-
-T = TypeVar("T")
 
 
 class AppliedObjects:
@@ -34,7 +31,7 @@ class AppliedObjects:
         self.readings: dict[str, int] = {}
         self.last: dict[str, object] = {}
 
-    def decoded(self, name: str, label: str, manifest: T) -> T:
+    def decoded[T](self, name: str, label: str, manifest: T) -> T:
         """Return a manifest as it is applied. Raises MalformedObjectError."""
         if (name, False) not in self._json and label not in self._applying.returned:
             return manifest

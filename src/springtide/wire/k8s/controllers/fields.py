@@ -3,7 +3,7 @@
 import re
 from collections.abc import Iterable
 from functools import cache
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 import msgspec
 
@@ -12,7 +12,6 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import decode_untyped, parse_resources
 from springtide.wire.validation import to_object_error, without_nulls
 
-T = TypeVar("T")
 _STEP: Final = re.compile(r'\["([^"]+)"\]|([^.\[]+)')
 
 
@@ -29,14 +28,14 @@ class Field(msgspec.Struct, frozen=True):
     value: Any
     path: str = ""
 
-    def __getitem__(self, path: str) -> "Field":
+    def __getitem__(self, path: str) -> Field:
         """Return the field at a relative path; the empty path is always absent."""
         field = self if path else Field(None)
         for key in steps(path):
             field = Field(field.mapping().get(key), _join(field.path, key))
         return field
 
-    def select(self, path: str) -> list["Field"]:
+    def select(self, path: str) -> list[Field]:
         """Return the fields that exist at a path, which may contain `*`."""
         before, star, after = path.partition(".*")
         field = self[before] if before else self
@@ -46,7 +45,7 @@ class Field(msgspec.Struct, frozen=True):
             return [field]
         return [match for entry in field.entries() for match in entry.select(after)]
 
-    def entries(self) -> list["Field"]:
+    def entries(self) -> list[Field]:
         """Return the entries of a list, or the values of a map in the order of their keys."""
         if isinstance(self.value, dict):
             return [Field(self.value[key], _join(self.path, key)) for key in sorted(self.value)]
@@ -63,7 +62,7 @@ class Field(msgspec.Struct, frozen=True):
             for field in self.select(test.path)
         )
 
-    def typed(self, expected: type[T], default: T) -> T:
+    def typed[T](self, expected: type[T], default: T) -> T:
         """Return the value as this type."""
         try:
             return default if self.value is None else msgspec.convert(self.value, expected)

@@ -77,7 +77,7 @@ class MissingPods(msgspec.Struct, frozen=True):
     state: DesiredState
     roles: tuple[MissingRole, ...]
     existing: Sequence[Pod]
-    rollout: "Rollout | None" = None
+    rollout: Rollout | None = None
 
     @property
     def count(self) -> int:

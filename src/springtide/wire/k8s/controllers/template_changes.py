@@ -43,7 +43,7 @@ _OMITTED_IF_ZERO: Final = frozenset(
 def differs(new: Any, old: Any, field: str = "", *, is_amount: bool = False) -> bool:
     """Return whether the API server would store another value of a `field` than `old`."""
     if isinstance(new, list) and isinstance(old, list):
-        return len(new) != len(old) or any(map(differs, new, old))
+        return len(new) != len(old) or any(map(differs, new, old, strict=False))
     if all(value is None or isinstance(value, dict) for value in (new, old)):
         new, old = new or {}, old or {}
         return any(

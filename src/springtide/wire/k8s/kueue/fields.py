@@ -1,7 +1,7 @@
 """Decodes the parts that several of Kueue's kinds share. Each raises MalformedObjectError."""
 
 from functools import cache
-from typing import Any, TypeVar
+from typing import Any
 
 import msgspec
 
@@ -13,10 +13,8 @@ from springtide.wire.k8s.kueue.schema import Amount
 from springtide.wire.k8s.pod_affinity import to_selector
 from springtide.wire.k8s.schema import LabelSelector
 
-T = TypeVar("T")
 
-
-def decode_part(raw: msgspec.Raw | bytes, struct: type[T], path: str) -> T:
+def decode_part[T](raw: msgspec.Raw | bytes, struct: type[T], path: str) -> T:
     """Decode a field; an absent one is empty."""
     decoder: msgspec.json.Decoder[T] = _decoder(struct)  # type: ignore[arg-type]
     return decode_typed(raw if is_present(raw) else b"{}", decoder, path=path)

@@ -136,7 +136,7 @@ def annotated_need(annotations: Mapping[str, str]) -> TopologyNeed:
 def _unchecked_request(annotations: Mapping[str, str]) -> TopologyRequest:
     try:
         layers = _LAYERS.decode(annotations.get(SLICE_LAYERS, "[]"))
-    except (msgspec.MsgspecError, RecursionError):
+    except msgspec.MsgspecError, RecursionError:
         layers = ()
     return TopologyRequest(
         required=annotations.get(REQUIRED, ""),
@@ -164,7 +164,7 @@ def read_assignment(raw: bytes) -> Iterator[tuple[dict[str, str], int]]:
     try:
         for values, count in _domains(assignment):
             yield dict(zip(assignment.levels, values, strict=True)), count
-    except (ValueError, IndexError):
+    except ValueError, IndexError:
         reason = "its lists differ in length; export the Workload again."
         raise MalformedObjectError("topologyAssignment", reason) from None
 

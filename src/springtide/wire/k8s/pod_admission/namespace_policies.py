@@ -86,7 +86,7 @@ class NamespacePolicies:
                 _timed(msgspec.json.decode(annotations.get(key) or "[]"))
                 for key in platforms.TOLERATION_KEYS
             )
-        except (msgspec.DecodeError, RecursionError):
+        except msgspec.DecodeError, RecursionError:
             result = PolicyResult(spec, f"{source} is invalid; use a JSON list of tolerations")
         else:
             result = self._with_tolerations(namespace, field, spec, defaults, allowed)

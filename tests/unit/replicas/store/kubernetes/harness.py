@@ -3,7 +3,7 @@
 import asyncio
 from collections.abc import AsyncIterator, Callable, Coroutine
 from contextlib import asynccontextmanager
-from typing import Any, TypeVar
+from typing import Any
 
 from msgspec.structs import replace
 
@@ -18,8 +18,6 @@ from springtide.replicas.store.kubernetes import (
 from springtide.runtime.virtual_time import LoopClock, run
 from tests.support.fakes.kube_api import ApiReply, DirectTransport, KubeApi, ReceivedRequest, status
 from tests.support.fakes.object_store import ApiStatusError, Object, ObjectStore
-
-T = TypeVar("T", bound=StoreEvent)
 
 NAMESPACE = "t"
 PODS = ("", "pods")
@@ -100,7 +98,7 @@ class ReceivedEvents:
     def __init__(self) -> None:
         self.all: list[StoreEvent] = []
 
-    def of(self, kind: type[T], *, since: int = 0) -> list[T]:
+    def of[T: StoreEvent](self, kind: type[T], *, since: int = 0) -> list[T]:
         return [event for event in self.all[since:] if isinstance(event, kind)]
 
     @property
