@@ -5,7 +5,7 @@ def is_interrupt(error: BaseException | None) -> bool:
     """Return whether an error is an interrupt, or was raised while one was under way.
 
     An interrupt can come between any two statements, so any clean-up can fail on what it left half
-    done. Imports, class bodies and task groups also wrap it in errors of their own.
+    done. Imports and task groups also wrap it in errors of their own.
     """
     errors, seen = [error], set()
     while errors:

@@ -165,7 +165,6 @@ INTERRUPTS = {
     "clean-up fails": "try: stop()\nfinally: assert False",
     "own error": "try: stop()\nfinally: raise SpringtideError('lost')",
     "task group": "raise BaseExceptionGroup('', [KeyboardInterrupt()])",
-    "class body": "type('A', (), {'a': type('B', (), {'__set_name__': stop})()})",
     "finalizer": "type('A', (), {'__del__': stop})()",
     "exit": "atexit.register(stop)",
 }

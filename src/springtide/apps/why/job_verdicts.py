@@ -6,10 +6,7 @@ from math import inf
 from msgspec.structs import replace
 
 from springtide.apps.why.answer import job_report
-from springtide.apps.why.causes.base import Cause
 from springtide.apps.why.causes.cluster import JobCluster
-from springtide.apps.why.causes.job_plan import JobPlanner
-from springtide.apps.why.causes.precedence import JobCauses
 from springtide.apps.why.causes.reused_nodes import ReusedNodes
 from springtide.apps.why.causes.verdict import JobEvaluator
 from springtide.apps.why.pod_predictions import PodPredictions
@@ -81,22 +78,3 @@ def _pod_problems(
         return []
     keys = {pod.key for pod in job.pods}
     return list(predictions.check([pod for pod in question.unscheduled if pod.key in keys], keys))
-
-
-def causes_of(question: Question, jobs: Sequence[SelectedJob]) -> dict[str, Cause]:
-    """Return by label the causes of jobs of which the question has only some pods."""
-    cluster = _own_cluster(question, jobs, advises=False)
-    return {job.label: JobCauses(cluster, job).first().cause for job in jobs}
-
-
-def circular_waits(question: Question, jobs: Sequence[SelectedJob]) -> list[JobWhy]:
-    """Return the verdicts on those of such jobs whose room is held by pods that wait in turn."""
-    evaluator = JobEvaluator(_own_cluster(question, jobs, advises=True))
-    diagnoses = (evaluator.diagnose(job, ())[0] for job in jobs)
-    return [job_report(item) for item in diagnoses if item.cause.is_circular and not item.stall]
-
-
-def _own_cluster(question: Question, jobs: Sequence[SelectedJob], *, advises: bool) -> JobCluster:
-    evaluation, clock = question.evaluation, question.clock
-    planner = JobPlanner(evaluation, clock, question.request.plan)
-    return JobCluster(evaluation, jobs, clock, planner, question.explainer, advises=advises)

@@ -86,7 +86,7 @@ class PodObservations:
 
     def _waiting_for_room(self, pods: Sequence[Pod]) -> Iterator[Pod]:
         """Yield those pods whose job starts once others have left, and not by new nodes alone."""
-        from springtide.apps.why.job_verdicts import causes_of  # noqa: PLC0415 - slow to load
+        from springtide.apps.why.pod_jobs import causes_of  # noqa: PLC0415 - slow to load
 
         jobs = whole_jobs(self._evaluation.decoded, set(map(workload_name, pods)))
         causes = causes_of(self._question, jobs)

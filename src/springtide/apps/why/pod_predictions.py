@@ -181,7 +181,7 @@ class PodPredictions:
         jobs = [job for job in jobs if has_groups or evaluation.has_old_pods(job.label, job.pods)]
         if not jobs:
             return {}
-        from springtide.apps.why.job_verdicts import circular_waits  # noqa: PLC0415 - slow to load
+        from springtide.apps.why.pod_jobs import circular_waits  # noqa: PLC0415 - slow to load
 
         verdicts = circular_waits(self._question, jobs)
         return {pod.key: verdict for verdict in verdicts for pod in by_job[verdict.job]}

@@ -25,14 +25,6 @@ _COMPILE_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
     (re.compile(r" \(in container ''\)"), ""),
     (re.compile(r"'@?_?([^\s_a-zA-Z]+|\[_\]|in)_?' applied"), r"'\1' applied"),
     (re.compile(r"mismatched input '<EOF>' expecting .*"), "unexpected end of expression"),
-    (
-        re.compile(r"(extraneous|mismatched) input '<EOF>' expecting .*"),
-        "unexpected end of expression",
-    ),
-    (
-        re.compile(r"(?:extraneous|mismatched) input ('.*?') expecting .*"),
-        r"unexpected \1",
-    ),
 )
 _RUNTIME_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
     (re.compile(r'Key not found in map : "(.*)"'), r"no such key: \1"),
@@ -42,7 +34,7 @@ _RUNTIME_REWRITES: Final[tuple[tuple[re.Pattern[str], _Replacement], ...]] = (
     (re.compile(r"malformed UTF-8 bytes"), "no such overload: string(version)"),
     # Hide that quantities and versions are encoded as bytes.
     (re.compile(r"(?<=[(, ])bytes(?=[,)])"), "quantity or version"),
-    (re.compile(r"<jump_condition>"), "the condition is not a bool"),
+    (re.compile(r"<(?:jump|ternary)_condition>"), "the condition is not a bool"),
     (re.compile(r"<iter_range>"), "only lists and maps have elements"),
     (re.compile(r"Applying SELECT to non-message type"), "no such overload: only maps have keys"),
     (re.compile(r"divide by zero"), "division by zero"),

@@ -356,12 +356,12 @@ NOT_COMPILING = {
     'int("x") == 1': "line 1, column 5: invalid int argument: cannot convert string to int",
     '"a" + 1 == "a"': "line 1, column 5: found no matching overload for '+' applied to '(string, int)'",
     "device.driver ==": "line 1, column 17: Syntax error: unexpected end of expression",
-    "?!": "line 1, column 1: Syntax error: unexpected '?'; line 1, column 3: Syntax error: unexpected end of expression",
+    "?!": "line 1, column 1: Syntax error: unexpected token; line 1, column 2: Syntax error: unexpected token after expression",
     "foo == 1": "line 1, column 1: undeclared reference to 'foo'",
     'device.driver == "a" &&\n  foo == 1': "line 2, column 3: undeclared reference to 'foo'",
-    '"unterminated': "line 1, column 1: Syntax error: token recognition error at: '\"unterminated'; line 1, column 14: Syntax error: unexpected end of expression",
-    'device.driver = "a"': "line 1, column 15: Syntax error: token recognition error at: '= '; line 1, column 17: Syntax error: unexpected '\"a\"'",
-    'device.driver == "a" and true': "line 1, column 22: Syntax error: unexpected 'and'",
+    '"unterminated': "line 1, column 1: Syntax error: unterminated string literal",
+    'device.driver = "a"': "line 1, column 15: Syntax error: unexpected token after expression",
+    'device.driver == "a" and true': "line 1, column 22: Syntax error: unexpected token after expression",
     '[quantity("1"), quantity("2")].max() == quantity("2")': "line 1, column 35: found no matching overload for 'max' applied to '(list(kubernetes.Quantity))'",
 }
 
