@@ -27,7 +27,7 @@ class TelemetryUnavailableError(Exception):
 
 
 class Telemetry:
-    def __init__(self, exported: MemberExporter, meter: Meter) -> None:
+    def __init__(self, exported: MemberExporter, meter: "Meter") -> None:  # noqa: UP037 - for inspect.signature
         try:
             from opentelemetry.metrics import Observation  # noqa: PLC0415 - an extra
         except ImportError as error:
