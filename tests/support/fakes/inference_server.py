@@ -27,6 +27,20 @@ ENGINES: Final = 2
 _VALUE_CLASS_LOCK: Final = threading.Lock()
 
 
+class _OnlySetGauges(MultiProcessCollector):
+    """Before version 0.27, which many servers predate, the library omits a gauge that was never set."""
+
+    def __init__(self, registry: CollectorRegistry, folder: str, engines: set[str]) -> None:
+        self._engines = engines
+        super().__init__(registry, folder)
+
+    def collect(self) -> Iterator:
+        for metric in super().collect():
+            if metric.type == "gauge":
+                metric.samples = [s for s in metric.samples if s.labels["engine"] in self._engines]
+            yield metric
+
+
 class _Metrics:
     """The gauges of each engine. In multiprocess mode, each engine has an API process of its own."""
 
@@ -36,13 +50,14 @@ class _Metrics:
         self._counts = [dict.fromkeys((RUNNING, WAITING), 0) for _ in range(ENGINES)]
         self._cleanup = ExitStack()
         self._is_closed = False
+        self._with_output: set[str] = set()
         if not is_multiprocess:
             with _VALUE_CLASS_LOCK:
                 metrics = _declare(self.registry)
                 self._engines = [_of_engine(metrics, engine) for engine in range(ENGINES)]
             return
         folder = self._cleanup.enter_context(tempfile.TemporaryDirectory())
-        MultiProcessCollector(self.registry, folder)
+        _OnlySetGauges(self.registry, folder, self._with_output)
         self._engines = []
         for process in range(ENGINES):
             value_class = values.MultiProcessValue(lambda process=process: process)
@@ -70,6 +85,7 @@ class _Metrics:
         with self._lock:
             counts[gauge] += change
             if not self._is_closed:
+                self._with_output.add(str(engine))
                 for name, count in counts.items():
                     metrics[name].set(count)
                 metrics[CACHE].set(0.01 * counts[RUNNING])

@@ -33,10 +33,14 @@ class ListenError(SpringtideError):
     """The address is invalid or cannot be bound."""
 
 
+SocketType = socket.socket
+"""The field `socket` would shadow the module in its own annotation."""
+
+
 class Listener(msgspec.Struct, frozen=True, kw_only=True):
     """A listening socket and its bound address."""
 
-    socket: socket.socket
+    socket: SocketType
     host: str
     port: int
 
