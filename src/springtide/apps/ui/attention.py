@@ -91,7 +91,7 @@ def _jobs(jobs: Sequence[WaitingJob]) -> Iterator[AttentionItem]:
         name = oldest.job.partition("/")[2]
         yield AttentionItem(
             severity="error"
-            if oldest.verdict is Verdict.NEVER or cause in {STUCK, FAILING}
+            if cause in {STUCK, FAILING, VERDICT_TITLES[Verdict.NEVER]}
             else "warning",
             title=f"{cause}: {pluralize(len(members), 'job')}",
             detail=_example(f"{name} {without_subject(oldest.answer)}", len(members) - 1),

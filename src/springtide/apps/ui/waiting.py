@@ -74,6 +74,7 @@ class WaitingJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     created: str
     cause: str = _EVALUATING
     verdict: Verdict | None = None
+    without_new_nodes: Verdict | None = None
     answer: str = ""
     summary: str = ""
     evidence: Sequence[str] = ()
@@ -222,7 +223,8 @@ def _with_verdict(row: WaitingJob, job: JobWhy) -> WaitingJob:
         pods=row.pods or job.pending,
         created=job.created,
         wants=job.wants,
-        verdict=job.shown_verdict,
+        verdict=job.verdict,
+        without_new_nodes=job.without_new_nodes,
         answer=job.answer,
         summary=job.cause.text if job.cause and not job.starts_now else "",
         evidence=job.evidence,

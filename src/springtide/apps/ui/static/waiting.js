@@ -102,7 +102,7 @@ function jobTable(jobs, selected) {
     Age: { value: (each) => -Date.parse(each.created), show: (each) => data.ages[each.job] },
     Verdict: {
       value: (each) => each.cause,
-      show: (each) => verdictBadge(each.cause, each.verdict),
+      show: (each) => verdictBadge(each.cause, each.withoutNewNodes ?? each.verdict),
     },
     Cause: { value: (each) => each.summary, show: cause },
     "Queue quota": {
