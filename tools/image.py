@@ -93,7 +93,8 @@ def create_base() -> None:
         mirror = os.environ.get("DEBIAN_MIRROR", "http://deb.debian.org/debian")
         packages = ("--variant=minbase", "--include=python3-venv,ca-certificates")
         # In a mount namespace of its own, an interrupted debootstrap leaves no /proc mounted.
-        run("unshare", "--mount", "debootstrap", *packages, SUITE, root, mirror)
+        # Debian 12 has no script by this suite's name, and all recent suites share that of sid.
+        run("unshare", "--mount", "debootstrap", *packages, SUITE, root, mirror, "sid")
         for folder in UNUSED_FOLDERS:
             shutil.rmtree(root / folder)
         Path(scratch, "Dockerfile").write_text("FROM scratch\nCOPY root /\n")
