@@ -191,7 +191,9 @@ def test_wrong_victim_freezes_a_deployment_until_an_operator_thaws_it(
     # The HPA would undo a manual scale.
     stack.kubectl("delete", "hpa/town")
     stack.kubectl("scale", "deployment/town", f"--replicas={count - 1}")
-    (victim,) = eventually(lambda: stack.watch.deletions("town-", since_s=since_s), bool)
+    # The victim changes its labels a moment later, which is a further entry.
+    victim, *later = eventually(lambda: stack.watch.deletions("town-", since_s=since_s), bool)
+    assert all(change.pod == victim.pod for change in later)
     _, status = eventually(
         town.leader,
         lambda leader: "deleted while serving" in str(leader[1].get("complaints")),

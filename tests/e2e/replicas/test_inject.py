@@ -38,7 +38,7 @@ def plane(planes):
 def shell(plane, tmp_path):
     shell = Shell(tmp_path, EXAMPLE, KUBECONFIG=str(plane.kubeconfig("admin")), HOME=str(tmp_path))
     (tmp_path / "bin/helm").symlink_to(helm_path())
-    shell.run(f"kubectl delete {KINDS} --field-selector metadata.name!=kubernetes")
+    shell.run(f"kubectl delete {KINDS},configmaps --field-selector metadata.name!=kubernetes")
     return shell
 
 
