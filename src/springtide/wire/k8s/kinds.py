@@ -130,6 +130,8 @@ API_KINDS: Final = (
         "ClusterQueue", "ResourceFlavor", "WorkloadPriorityClass", "AdmissionCheck")),
     _kueue("Cohort", versions=(*_BETA, *_ALPHA), is_namespaced=False),
     _kueue("Topology", versions=(*_BETA, *_ALPHA), is_namespaced=False, plural="topologies"),
+    _report("scheduling.run.ai", "Queue", "custom_objects", versions=("v2",), is_namespaced=False),
+    _report("scheduling.run.ai", "PodGroup", "custom_objects", versions=("v2alpha2",)),
     _report("", "PodTemplate", "pod_templates", capacity.PodTemplate, capacity.to_pod_template),
     _report(AUTOSCALING, "ProvisioningRequest", "provisioning_requests",
             capacity.ProvisioningRequest, capacity.to_request, versions=_V1_OR_BETA),
