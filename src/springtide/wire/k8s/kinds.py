@@ -84,11 +84,13 @@ API_KINDS: Final = (
     ApiKind("apps", "ReplicaSet", "workloads", schema.ReplicaSet),
     ApiKind("apps", "StatefulSet", "workloads", schema.StatefulSet),
     ApiKind("apps", "DaemonSet", "daemon_sets", schema.DaemonSet),
-    *(ApiKind(row.group, row.kind, "workloads", _CUSTOM, versions=row.versions, listing="queued")
+    *(ApiKind(row.group, row.kind, "workloads", _CUSTOM, versions=row.versions, listing=row.listing)
       for row in TABLE),
     ApiKind("batch", "Job", "workloads", schema.Job, listing="queued"),
-    *(ApiKind(row.group, name, "workloads", _CUSTOM, versions=_ALPHA, is_namespaced=index == 0)
-      for row in TABLE for index, name in enumerate(row.runtimes)),
+    *dict.fromkeys(
+        ApiKind(row.group, name, "workloads", _CUSTOM, versions=row.runtime_versions,
+                is_namespaced=index == 0, listing="always" if row.listing == "queued" else row.listing)
+        for row in TABLE for index, name in enumerate(row.runtimes)),
     _cluster("scheduling.k8s.io", "PriorityClass", "admission", schema.PriorityClass),
     _cluster("node.k8s.io", "RuntimeClass", "admission", schema.RuntimeClass),
     ApiKind("policy", "PodDisruptionBudget", "budgets", PodDisruptionBudget,
@@ -108,6 +110,8 @@ API_KINDS: Final = (
     _dra(CLAIMS, "ResourceSlice", "device_objects", dra_schema.ResourceSlice, is_namespaced=False),
     _dra(CLAIMS, "DeviceClass", "device_objects", dra_schema.DeviceClass, is_namespaced=False),
 
+    _report("scheduling.run.ai", "Queue", "custom_objects", versions=("v2",), is_namespaced=False),
+    _report("scheduling.run.ai", "PodGroup", "custom_objects", versions=("v2alpha2",)),
     ApiKind(GangApi.WORKLOAD.value, "Workload", "pod_groups", Workload,
             versions=_ALPHA, is_gated=True),
     ApiKind(GangApi.WORKLOAD.value, "PodGroup", "pod_groups", PodGroup,
@@ -130,8 +134,6 @@ API_KINDS: Final = (
         "ClusterQueue", "ResourceFlavor", "WorkloadPriorityClass", "AdmissionCheck")),
     _kueue("Cohort", versions=(*_BETA, *_ALPHA), is_namespaced=False),
     _kueue("Topology", versions=(*_BETA, *_ALPHA), is_namespaced=False, plural="topologies"),
-    _report("scheduling.run.ai", "Queue", "custom_objects", versions=("v2",), is_namespaced=False),
-    _report("scheduling.run.ai", "PodGroup", "custom_objects", versions=("v2alpha2",)),
     _report("", "PodTemplate", "pod_templates", capacity.PodTemplate, capacity.to_pod_template),
     _report(AUTOSCALING, "ProvisioningRequest", "provisioning_requests",
             capacity.ProvisioningRequest, capacity.to_request, versions=_V1_OR_BETA),
