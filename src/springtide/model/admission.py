@@ -1,4 +1,4 @@
-"""What a job's queue decides, in the same terms for Kueue and Volcano."""
+"""What a job's queue decides, in the same terms for Kueue, Volcano and KAI."""
 
 from collections.abc import Mapping
 from enum import StrEnum
@@ -61,7 +61,7 @@ class PodSetUpdate(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Admission(msgspec.Struct, frozen=True, kw_only=True):
-    """The decision of a `queue` of `system`, Kueue or Volcano, on the `pods` with these UIDs.
+    """The decision of a `queue` of `system`, such as Kueue, on the `pods` with these UIDs.
 
     A job that is admitted in part has one record for each part.
 

@@ -25,6 +25,7 @@ GANG_SCHEDULER: Final = "springtide-gang"
 """The default name of `gang run`, and the one by which the reports recognize its pods."""
 
 GANG_STATUS_CONFIG_MAP: Final = f"{GANG_SCHEDULER}-status"
+KAI_SCHEDULER: Final = "kai-scheduler"
 VOLCANO_SCHEDULER: Final = "volcano"
 VOLCANO_NAMESPACE: Final = "volcano-system"
 VOLCANO_STATUS_CONFIG_MAP: Final = "volcano-status"

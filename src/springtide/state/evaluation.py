@@ -307,7 +307,8 @@ class Evaluation:
         # Kueue has already kept those apart for which it chooses the nodes.
         confined = {pod.uid for gang in state.snapshot.gangs if gang.topology for pod in gang.pods}
         state = _with_placed(state, {pod.uid for pod, _ in placed} - confined)
-        return Evaluation(decoded, state, self.policies, scope=None, queues=Queues.VOLCANO)
+        queues = Queues.VOLCANO | Queues.KAI
+        return Evaluation(decoded, state, self.policies, scope=None, queues=queues)
 
     def has_old_pods(self, label: str, pods: Sequence[Pod]) -> bool:
         """Return whether new ones among a workload's `pods` must run beside old ones."""

@@ -13,7 +13,7 @@ from springtide.engine.scheduler.post_filter import run_post_filters
 from springtide.engine.scheduler.preemption import NodeVictims
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.columns import Rows
-from springtide.model.gang import GANG_SCHEDULER
+from springtide.model.gang import GANG_SCHEDULER, KAI_SCHEDULER
 from springtide.model.ledger import Holding
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -30,6 +30,7 @@ def is_predictable(pod: Pod, state: ClusterState) -> bool:
     return not (
         pod.gang_links
         or pod.spec.scheduler_name in OWN_PREEMPTION
+        or pod.spec.scheduler_name == KAI_SCHEDULER
         or state.classifier.classify(pod).device_requests
     )
 

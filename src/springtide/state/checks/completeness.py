@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from springtide.base.formatting import pluralize
 from springtide.engine.scheduler.framework.volume_claims import held_claims
 from springtide.model.admission import Admission, AdmissionState
-from springtide.model.gang import PROMISED_REASONS
+from springtide.model.gang import KAI_SCHEDULER, PROMISED_REASONS
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.checks.devices import webhook_remedy
@@ -118,6 +118,8 @@ def headroom_problems(
         decoded, state, [pod for pod in pods if not pod.node_name], fitting=()
     )
     yield from _problems(decoded, _static_volume_users(decoded, pods))
+    of_kai = (pod for pod in pods if pod.spec.scheduler_name == KAI_SCHEDULER and not pod.node_name)
+    yield from _problems(decoded, ((pod, "the count ignores its KAI queue.") for pod in of_kai))
     # A running pod only lends its shape. A share that its resources do not show has no shape.
     running = [pod for pod in pods if pod.node_name]
     requested_uids = {pod.uid for pod in pods}

@@ -25,7 +25,7 @@ from springtide.model.accelerators import (
     VOLCANO_PREFIXES,
 )
 from springtide.model.admission import AdmissionState
-from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER, GangApi
+from springtide.model.gang import GANG_SCHEDULER, KAI_SCHEDULER, VOLCANO_SCHEDULER, GangApi
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resources import lookup
@@ -283,7 +283,8 @@ class PodChecks:
 
     def _scheduler_gaps(self, pod: Pod) -> Iterator[Gap]:
         name, schedulers = pod.spec.scheduler_name, self._schedulers
-        if not schedulers.is_modelled(name):
+        is_queued = name == KAI_SCHEDULER and pod.uid in self._state.admissions
+        if not (is_queued or schedulers.is_modelled(name)):
             yield Gap(
                 f'the rules of its scheduler "{name}" are not known, so kube-scheduler\'s defaults '
                 f"were applied. {self._unknown_scheduler_advice(name)}"

@@ -1,4 +1,4 @@
-"""Applies the queues of Kueue and Volcano to a snapshot. Every report and the autoscaler use this."""
+"""Applies the queues of Kueue, Volcano and KAI to a snapshot, for the reports and the autoscaler."""
 
 from collections.abc import Hashable, Iterable, Mapping, Sequence
 from enum import Flag, auto
@@ -14,6 +14,7 @@ from springtide.engine.templates.launch import needs_request
 from springtide.model.admission import Admission, AdmissionState, PodSetUpdate
 from springtide.model.capacity_request import consumed_request, is_requested
 from springtide.model.device_requests import device_rank
+from springtide.model.gang import KAI_SCHEDULER
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.resources import format_amount
@@ -44,7 +45,8 @@ class Queues(Flag):
     KUEUE = auto()
     VOLCANO = auto()
     VOLCANO_SCHEDULER = auto()
-    ALL = KUEUE | VOLCANO
+    KAI = auto()
+    ALL = KUEUE | VOLCANO | KAI
 
 
 class AdmittedState(ClusterState, frozen=True, kw_only=True):
@@ -97,6 +99,12 @@ def apply_queues(
         from springtide.state.queues.volcano import volcano_scheduler_holds  # noqa: PLC0415
 
         state = with_admissions(decoded, state, volcano_scheduler_holds(decoded, state.released()))
+    # No controller watches KAI's objects.
+    has_kai = Queues.KAI in queues and not decoded.has_all_kinds
+    if has_kai and any(p.spec.scheduler_name == KAI_SCHEDULER for p in state.snapshot.pending):
+        from springtide.state.queues.kai import with_kai_queues  # noqa: PLC0415
+
+        state = with_kai_queues(decoded, state)
     if Queues.VOLCANO not in queues:
         return state
     if decoded.queues:

@@ -83,6 +83,7 @@ PODS_MAX: Final = 300_000
 NODES_MAX: Final = 30_000
 _LIMITS: Final = {"Pod": PODS_MAX, "Node": NODES_MAX}
 _KUEUE_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.group == kueue_keys.GROUP)
+_KAI_KINDS: Final = frozenset(kind.key for kind in API_KINDS if kind.field == "custom_objects")
 # A manifest of these replaces the stored object, whichever is read first.
 _UPDATED_FIELDS: Final = frozenset({"capacity_buffers", "pod_templates"})
 _UNKNOWN_REACH: Final = Reach()
@@ -249,7 +250,8 @@ class ObjectCollector:
         # Imported late to keep start-up fast.
         from springtide.wire.k8s import unknown_workloads  # noqa: PLC0415
 
-        self.ignore(kind)
+        counts = self.read_counts if (group, kind) in _KAI_KINDS else self.ignored
+        counts[kind] += 1
         if (group, kind) in _SCALERS:
             value = without_nulls(decode_untyped(raw))
             self._scalers.append((raw_object_name(kind, value, at), value))

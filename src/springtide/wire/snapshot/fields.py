@@ -11,7 +11,7 @@ from msgspec import inspect, structs
 from springtide.model.scheduler_config import SchedulerConfiguration
 from springtide.wire.config.nodegroups import NodeGroupsDocument
 from springtide.wire.config.profile_schema import ProfileDocument
-from springtide.wire.k8s import capacity_requests, schema
+from springtide.wire.k8s import capacity_requests, kai, schema
 from springtide.wire.k8s.group_topology import PartitionPolicy
 from springtide.wire.k8s.hyper_nodes import HyperNodeSpec
 from springtide.wire.k8s.kinds import API_KINDS, DECODERS
@@ -51,6 +51,7 @@ _TYPES: Final = tuple(
         NodeGroupsDocument,
         ProfileDocument,
         HyperNodeSpec,
+        kai.Spec,
         PartitionPolicy,
         TopologyRequest,
         capacity_requests.RequestSpec,
@@ -72,7 +73,7 @@ _UNTYPED: Final = word_set("""
 # Those of disruption budgets and of admission.
 _UNTYPED_POLICIES: Final = word_set("""
     percentage disruption budgets nodes reasons schedule rules action onExitCodes onPodConditions
-    duration consolidationPolicy consolidateAfter
+    duration consolidationPolicy consolidateAfter gpu cpu
     serviceAccount serviceAccountName tolerationSeconds activeDeadlineSeconds volumeClaimTemplate
     securityContext privileged allowPrivilegeEscalation capabilities add drop procMount runAsNonRoot
     runAsUser seccompProfile appArmorProfile seLinuxOptions windowsOptions hostProcess

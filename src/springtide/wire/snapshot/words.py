@@ -32,7 +32,7 @@ WELL_KNOWN: Final = (
     runai-scheduler yunikorn kueue.x-k8s.io/admission kueue.x-k8s.io/topology
     kubernetes.io/job-controller
     kueue.x-k8s.io/multikueue kueue.x-k8s.io/provisioning-request kueue-system
-    buffer.x-k8s.io/active-capacity
+    buffer.x-k8s.io/active-capacity default-queue preemptible non-preemptible
     springtide hami-device-plugin hami-ascend-device-plugin
     privileged baseline restricted latest
     linux windows amd64 arm64 ppc64le s390x riscv64 virtual-kubelet
@@ -107,7 +107,7 @@ _KEY_PARTS: Final = word_set("""
     first next part partial timeout remediator sharing strategy updateinprogress
     gated prebuilt workload replacement for consume provisioning
     clique dra drivers elastic requested partition superpodid topotree
-    interruptible scalesetpriority delay up
+    interruptible scalesetpriority delay up preemptibility priorityclassname project pool segment
     cost deletion pre pull affinity allocation anti available gate jdb order revocable rollouts weight
     nodepool nodes nodewithimpairedvolumes not nouse npu num numa number of os out per percentage
     phase pid placement plane pod pods policy predicate present pressure priority product profile

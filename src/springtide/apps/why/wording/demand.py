@@ -31,6 +31,7 @@ from springtide.model.resource_claims import ClaimContent, DraObjects
 from springtide.model.resources import format_amount, is_bytes, lookup
 from springtide.state.cluster_state import ClusterState
 from springtide.state.reporting.text import format_resource, join_words
+from springtide.wire.k8s.kai import share_of
 
 _MODEL: Final = re.compile(r"(?:^|[-_ ])((?:[ABHLPTV]|G[BH]|MI)\d{1,3}[GSX]?)(?=$|[-_ ])")
 _NOUNS: Final = {
@@ -61,7 +62,7 @@ class Demands:
         """Return the pods by what each requests, those with devices first."""
         counts = Counter[PodDemand]()
         for pod in pods:
-            key = pod.spec, self._claims(pod)
+            key = pod.spec, self._claims(pod), share_of(pod)
             if key not in self._by_request:
                 self._by_request[key] = self._of_one(pod)
             counts[self._by_request[key]] += 1
@@ -73,6 +74,14 @@ class Demands:
         return tuple([claim.content for claim in claims])
 
     def _of_one(self, pod: Pod) -> PodDemand:
+        if share := share_of(pod):
+            each = f"{share.fraction:g}" if share.fraction else format_memory(share.memory_mib)
+            text = (
+                f"{each} of a GPU"
+                if share.devices == 1
+                else f"{each} of each of {share.devices} GPUs"
+            )
+            return PodDemand(pods=1, resource="nvidia.com/gpu", amount=share.devices, text=text)
         (resource, amount), requests = main_request(pod, self._objects), pod_requests(pod.spec)
         model = self._model(pod, resource)
         text = f"{amount} {model}" if model else format_quantity(resource, amount)
