@@ -119,7 +119,8 @@ crds: setup ## Regenerate deploy/crds
 	$(BIN)/python tools/crd.py > deploy/crds/deviceprofiles.springtide.io.yaml
 
 .PHONY: chart
-chart: kubectl ## Regenerate the chart's schema and data files, and the plain manifests in deploy
+chart: kubectl ## Regenerate the chart's schema and data files, the plain manifests in deploy, and the table of kinds
+	$(BIN)/python tools/kind_table.py
 	$(BIN)/python -m tools.chart
 
 .PHONY: dist

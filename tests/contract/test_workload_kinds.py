@@ -26,10 +26,20 @@ from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.job_endings import ending_of
 from springtide.wire.source import InputSource
 from tests.support.builders.applied import Reports, job, node, service, stored, template
-from tests.support.builders.workloads import EXPECTED, MANIFESTS, RUNTIMES, as_list, manifest, read
+from tests.support.builders.workloads import (
+    EXPECTED,
+    MANIFESTS,
+    REPLICATED,
+    RUNTIMES,
+    as_list,
+    manifest,
+    read,
+)
+from tools import kind_table
 
 ROOT = Path(__file__).resolve().parents[2]
-CLUSTER = [node("a", 16), *(stored(runtime, namespace="ml") for runtime in RUNTIMES)]
+NVIDIA = stored(manifest("node.k8s.io/v1", "RuntimeClass", None, "nvidia")) | {"handler": "nvidia"}
+CLUSTER = [node("a", 16), NVIDIA, *(stored(runtime, namespace="ml") for runtime in RUNTIMES)]
 
 
 class Life(NamedTuple):
@@ -45,6 +55,10 @@ def by_conditions(*types):
 
 
 KUBEFLOW = ("AscendJob", "PyTorchJob", "TFJob", "MPIJob", "XGBoostJob", "PaddleJob", "JAXJob")
+SERVING_KINDS = (
+    *("LLMInferenceService", "NIMService", "NIMPipeline", "StormService", "RayClusterFleet"),
+    *("VLLMRuntime", "DisaggregatedSet", "PodCliqueSet", "DynamoGraphDeployment", *REPLICATED),
+)
 LIVES = {
     "Job": Life(*(nest("state.phase", phase) for phase in ("Running", "Failed", "Completed"))),
     **dict.fromkeys(KUBEFLOW, by_conditions("Running", "Failed", "Succeeded")),
@@ -59,6 +73,10 @@ LIVES = {
     ),
     "RayService": by_conditions("Ready"),
     "InferenceService": by_conditions("Ready"),
+    **dict.fromkeys(SERVING_KINDS, by_conditions("Ready")),
+    "SparkApplication": Life(
+        *(nest("applicationState.state", state) for state in ("RUNNING", "FAILED", "COMPLETED"))
+    ),
 }
 every_kind = pytest.mark.parametrize("row", TABLE, ids=lambda row: row.kind)
 
@@ -144,7 +162,7 @@ def test_of_built_in_kinds_only_a_job_ends_and_runs_in_turns(value):
     assert runs_in_turns(entry) == (value["kind"] == "Job") != is_service(entry)
 
 
-SERVICES = {"LeaderWorkerSet", "RayService", "InferenceService"}
+SERVICES = {"LeaderWorkerSet", "RayService", "InferenceService", *SERVING_KINDS}
 # The owner that a running operator gives its pods, if it is not the workload.
 CHILD_KINDS = {
     "TrainJob": "Job",
@@ -153,6 +171,10 @@ CHILD_KINDS = {
     "RayJob": "RayCluster",
     "RayService": "RayCluster",
     "InferenceService": "ReplicaSet",
+    "StormService": "RoleSet",
+    "RayClusterFleet": "RayCluster",
+    "PodCliqueSet": "PodClique",
+    "DynamoGraphDeployment": "PodClique",
 }
 SERVING = {"ray.io/serve": "true"}
 
@@ -389,8 +411,8 @@ def literals(text):
 
 
 def test_only_its_operators_module_names_a_kind():
-    # Volcano's Job has the name of the built-in one.
-    names = [row.kind for row in TABLE if row.kind != "Job"]
+    # These names also mean other things.
+    names = [row.kind for row in TABLE if row.kind not in {"Job", "Rollout", "Notebook"}]
     pattern = re.compile(rf"\b({'|'.join(names)})\b")
     source, found = ROOT / "src/springtide", []
     for path in source.rglob("*.py"):
@@ -403,25 +425,36 @@ def test_only_its_operators_module_names_a_kind():
 
 def test_engine_names_no_label_of_an_operator():
     keys = {key for row in TABLE for key in (*row.name_labels, *row.role_labels) if "/" in key}
-    # Volcano is also a scheduler, whose own keys the engine honours.
-    domains = {key.partition("/")[0] for key in keys} - {"volcano.sh"}
+    # Volcano is also a scheduler, whose own keys the engine honours. The others are no operator's own.
+    domains = {key.partition("/")[0] for key in keys} - {
+        "volcano.sh",
+        "app.kubernetes.io",
+        "nvidia.com",
+    }
     texts = {path: path.read_text() for path in (ROOT / "src/springtide/engine").rglob("*.py")}
 
     assert [path for path in texts if any(f'"{name}/' in texts[path] for name in domains)] == []
 
 
-# The table is built on import, so the new module must join it in a process of its own.
+def test_table_is_loaded_as_it_is_written():
+    assert kind_table.TARGET.read_text() == kind_table.table_json(), "Run `make chart`."
+
+
+@every_kind
+def test_row_names_the_source_from_which_it_was_read(row):
+    assert re.search(r"\d", row.source)
+
+
+# The table is built on import, so the new row must join it in a process of its own.
 WITH_NEW_KIND = """
-import sys
-from importlib.machinery import SourceFileLoader
+import json, pathlib, sys, yaml
 
-def exec_module(loader, module, original=SourceFileLoader.exec_module):
-    original(loader, module)
-    if module.__name__.endswith(".operators.volcano"):
-        exec(sys.argv[1], new := {})
-        module.KINDS += new["KINDS"]
+def read_bytes(path, original=pathlib.Path.read_bytes):
+    if path.name != "table.json":
+        return original(path)
+    return json.dumps(json.loads(original(path)) + yaml.safe_load(sys.argv[1])).encode()
 
-SourceFileLoader.exec_module = exec_module
+pathlib.Path.read_bytes = read_bytes
 from springtide.cli.main import run
 sys.exit(run(["why", "tunejob/w", "-o", "json", "-f", "-"]))
 """
@@ -432,13 +465,13 @@ sys.exit(run(["why", "tunejob/w", "-o", "json", "-f", "-"]))
     ("phase", "code", "words"),
     [("Pending", 0, "starts now"), ("Failed", 1, "has failed"), ("Succeeded", 0, "has succeeded")],
 )
-def test_module_in_the_guide_is_enough_for_a_new_kind(phase, code, words):
+def test_row_in_the_guide_is_enough_for_a_new_kind(phase, code, words):
     guide = (ROOT / "docs/development/extending.md").read_text()
-    module = re.search(r"## Add an operator.*?```python(.*?)```", guide, re.DOTALL)[1]
+    row = re.search(r"## Add an operator.*?```yaml(.*?)```", guide, re.DOTALL)[1]
     value = manifest("example.org/v1", "TuneJob", {"replicas": 1, "template": template()})
 
     done = subprocess.run(
-        [sys.executable, "-c", WITH_NEW_KIND, module],
+        [sys.executable, "-c", WITH_NEW_KIND, row],
         input=as_list([node("a"), stored(value, {"phase": phase})]),
         capture_output=True,
         check=False,

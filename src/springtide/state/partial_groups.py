@@ -21,8 +21,8 @@ from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.fields import Field, to_field
 from springtide.wire.k8s.controllers.kind import PeerGroup, WorkloadKind
-from springtide.wire.k8s.controllers.operators.jobset import JOB_SET, meets_peers
-from springtide.wire.k8s.controllers.table import TABLE, row_of
+from springtide.wire.k8s.controllers.operators.jobset import meets_peers
+from springtide.wire.k8s.controllers.table import JOB_SET, TABLE, row_of
 from springtide.wire.k8s.job_endings import ending_of
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 

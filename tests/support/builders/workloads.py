@@ -85,6 +85,25 @@ _JOBS = [
 ]
 _GROUP = {"size": 3, "leaderTemplate": template(1), "workerTemplate": template(2)}
 _PREDICTOR = {"minReplicas": 2, "model": {"modelFormat": {"name": "huggingface"}}}
+_DEVICES = {"resources": resources(2)}
+_NIM = {"image": {"repository": "app"}, "storage": {"emptyDir": {}}, "replicas": 2, **_DEVICES}
+_CLIQUES = [
+    {"name": name, "spec": {"replicas": 1, "podSpec": template(gpus)["spec"]}}
+    for name, gpus in (("master", 1), ("worker", 2))
+]
+_SCALING_GROUPS = [{"name": "g", "replicas": 2, "cliqueNames": ["worker"]}]
+_COMPONENT = {"name": "llm", "multinode": {"nodeCount": 3}, "podTemplate": template(2)}
+_SPARK = {
+    "driver": {"memory": "2g"},
+    "executor": {"instances": 2, "gpu": {"name": GPU, "quantity": 2}},
+}
+REPLICATED = {
+    "Rollout": "argoproj.io/v1alpha1",
+    "CloneSet": "apps.kruise.io/v1alpha1",
+    "DeploymentConfig": "apps.openshift.io/v1",
+    "Notebook": "kubeflow.org/v1",
+    "Sandbox": "agents.x-k8s.io/v1alpha1",
+}
 
 MANIFESTS = {
     workload["kind"]: workload
@@ -114,6 +133,57 @@ MANIFESTS = {
             "InferenceService",
             {"predictor": _PREDICTOR, "transformer": template(1)["spec"]},
         ),
+        manifest(
+            "serving.kserve.io/v1alpha2",
+            "LLMInferenceService",
+            {
+                "model": {"uri": "hf://example/chat"},
+                "parallelism": {"data": 6, "dataLocal": 2},
+                "template": template(1)["spec"],
+                "worker": template(2)["spec"],
+                "router": {"scheduler": {}},
+            },
+        ),
+        manifest("apps.nvidia.com/v1alpha1", "NIMService", _NIM),
+        manifest(
+            "apps.nvidia.com/v1alpha1",
+            "NIMPipeline",
+            {"services": [{"name": "worker", "enabled": True, "spec": _NIM}]},
+        ),
+        manifest(
+            "orchestration.aibrix.ai/v1alpha1",
+            "StormService",
+            {"template": {"spec": {"roles": _TASKS}}},
+        ),
+        manifest(
+            "orchestration.aibrix.ai/v1alpha1", "RayClusterFleet", {"template": {"spec": _RAY}}
+        ),
+        manifest(
+            "production-stack.vllm.ai/v1alpha1",
+            "VLLMRuntime",
+            {"deploymentConfig": {"replicas": 2, "resources": {"gpu": "2", "gpuType": GPU}}},
+        ),
+        manifest(
+            "disaggregatedset.x-k8s.io/v1",
+            "DisaggregatedSet",
+            {"roles": [{"name": "llm", "spec": {"leaderWorkerTemplate": _GROUP}}]},
+        ),
+        manifest(
+            "grove.io/v1beta1",
+            "PodCliqueSet",
+            {
+                "replicas": 1,
+                "template": {"cliques": _CLIQUES, "podCliqueScalingGroups": _SCALING_GROUPS},
+            },
+        ),
+        manifest("nvidia.com/v1beta1", "DynamoGraphDeployment", {"components": [_COMPONENT]}),
+        manifest("sparkoperator.k8s.io/v1beta2", "SparkApplication", _SPARK),
+        *(
+            manifest(
+                version, kind, {"podTemplate" if kind == "Sandbox" else "template": template(2)}
+            )
+            for kind, version in REPLICATED.items()
+        ),
     )
 }
 _NODES = {"replicatedJobs": [replicated_job("node", template(4, "node"))]}
@@ -141,4 +211,13 @@ EXPECTED = {kind: {"w-master-0": 1, **WORKERS} for kind in MANIFESTS} | {
     "RayJob": {"w-head-0": 1, "w-submitter-0": 0, **WORKERS},
     "RayService": {"w-head-0": 1, **WORKERS},
     "InferenceService": {"w-predictor-0": 4, "w-predictor-1": 4, "w-transformer-0": 1},
+    "LLMInferenceService": {"w-leader-0": 1, "w-router-0": 0, **WORKERS},
+    "NIMService": {"w-0": 2, "w-1": 2},
+    "NIMPipeline": WORKERS,
+    "RayClusterFleet": {"w-head-0": 1, **WORKERS},
+    "VLLMRuntime": {"w-0": 2, "w-1": 2},
+    "DisaggregatedSet": {"w-llm-0": 1, "w-llm-worker-0": 2, "w-llm-worker-1": 2},
+    "DynamoGraphDeployment": {"w-llm-0": 2, "w-llm-worker-0": 2, "w-llm-worker-1": 2},
+    "SparkApplication": {"w-driver-0": 0, "w-executor-0": 2, "w-executor-1": 2},
+    **{kind: {"w-0": 2} for kind in REPLICATED},
 }

@@ -26,7 +26,7 @@ from springtide.wire.k8s.api_resources import (
     own_resources,
     planning_resources,
 )
-from springtide.wire.k8s.controllers.table import TABLE
+from springtide.wire.k8s.controllers.table import RUNTIME_KINDS
 from springtide.wire.k8s.decode_cache import decode_untyped
 from springtide.wire.k8s.input_events import STOCK_OUTS, watch_queries
 from springtide.wire.k8s.installation import DEPLOYMENTS
@@ -34,8 +34,8 @@ from springtide.wire.k8s.watched_objects import Objects
 from springtide.wire.source import InputSource
 
 OWN_KINDS: Final = frozenset(item.kind for item in (*own_resources(""), DEPLOYMENTS, EVENTS))
-_RUNTIMES: Final = frozenset(row.runtimes[-1] for row in TABLE if row.runtimes)
-"""These belong to no namespace, and say which pods a job has."""
+_RUNTIMES: Final = frozenset(kind for _, kind in RUNTIME_KINDS)
+"""These say which pods a job has, and may be outside its namespace."""
 _ALL: Final = ""
 
 
@@ -179,7 +179,7 @@ def _select_own(
         named = objects.get("", {})
         return [named[name] for name in sorted(nodes) if name in named]
     if resource.kind in _RUNTIMES:
-        return list(objects.get("", {}).values())
+        return [data for named in objects.values() for data in named.values()]
     if resource.kind not in OWN_KINDS:
         return None
     wanted = sorted(namespaces or objects)

@@ -7,8 +7,7 @@ import msgspec
 
 from springtide.model.pod import Pod
 from springtide.wire.k8s.controllers.kind import ANY_ROLE
-from springtide.wire.k8s.controllers.operators.jobset import JOB_SET
-from springtide.wire.k8s.controllers.table import TABLE, row_of
+from springtide.wire.k8s.controllers.table import JOB_SET, TABLE, row_of
 from springtide.wire.k8s.eviction_terms import TERMS_KINDS, EvictionTerms, eviction_terms
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 

@@ -28,6 +28,7 @@ class ManifestTemplate(msgspec.Struct, frozen=True, kw_only=True, cache_hash=Tru
     """A pod as its author or its controller submits it; equal pods share one template.
 
     - `path`: the template's field in its workload; empty for a bare pod.
+    - `origins`: as those of a `WorkloadRole`.
     - `spec_json`: the spec with all of its fields, of which `spec` has those for scheduling.
     - `error`: why the API server would reject the workload or the pod's name.
     - `deadlock`: why its controller never submits it.
@@ -38,6 +39,7 @@ class ManifestTemplate(msgspec.Struct, frozen=True, kw_only=True, cache_hash=Tru
 
     namespace: str
     path: str = ""
+    origins: tuple[tuple[str, str], ...] = ()
     labels: tuple[tuple[str, str], ...] = ()
     annotations: tuple[tuple[str, str], ...] = ()
     spec: PodSpec

@@ -36,7 +36,7 @@ SCALABLE_GROUPS: Final = {
     "StatefulSet": "apps",
     "Job": "batch",
     "ReplicationController": "",
-    **{row.kind: row.group for row in TABLE if row.is_scalable},
+    **{row.kind: row.group for row in TABLE if row.is_scalable and row.listing == "queued"},
     "Rollout": "argoproj.io",
 }
 """The kinds that a `scalableRef` can name."""

@@ -84,11 +84,13 @@ API_KINDS: Final = (
     ApiKind("apps", "ReplicaSet", "workloads", schema.ReplicaSet),
     ApiKind("apps", "StatefulSet", "workloads", schema.StatefulSet),
     ApiKind("apps", "DaemonSet", "daemon_sets", schema.DaemonSet),
-    *(ApiKind(row.group, row.kind, "workloads", _CUSTOM, versions=row.versions, listing="queued")
+    *(ApiKind(row.group, row.kind, "workloads", _CUSTOM, versions=row.versions, listing=row.listing)
       for row in TABLE),
     ApiKind("batch", "Job", "workloads", schema.Job, listing="queued"),
-    *(ApiKind(row.group, name, "workloads", _CUSTOM, versions=_ALPHA, is_namespaced=index == 0)
-      for row in TABLE for index, name in enumerate(row.runtimes)),
+    *dict.fromkeys(
+        ApiKind(row.group, name, "workloads", _CUSTOM, versions=row.runtime_versions,
+                is_namespaced=index == 0, listing="always" if row.listing == "queued" else row.listing)
+        for row in TABLE for index, name in enumerate(row.runtimes)),
     _cluster("scheduling.k8s.io", "PriorityClass", "admission", schema.PriorityClass),
     _cluster("node.k8s.io", "RuntimeClass", "admission", schema.RuntimeClass),
     ApiKind("policy", "PodDisruptionBudget", "budgets", PodDisruptionBudget,

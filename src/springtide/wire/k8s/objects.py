@@ -262,7 +262,7 @@ class ObjectCollector:
         error = unknown_workloads.misspelling(group, kind)
         if error is None and (item := to_custom_object(raw, group=group, kind=kind, source=source)):
             self.custom_objects.append(item)
-        is_suspect = error is None and unknown_workloads.may_run_pods(kind, bytes(raw))
+        is_suspect = error is None and unknown_workloads.may_run_pods(bytes(raw))
         if is_suspect and unknown_workloads.runs_pods(kind, decode_untyped(raw).get("spec")):
             try:
                 obj = replace(decode_typed(raw, CUSTOM_DECODER), kind=kind)
@@ -657,7 +657,7 @@ class ObjectCollector:
                 key = pod.key
                 self.manifests[key], self._templates[key] = pod, template
                 self.sources[f"Pod/{key}"] = entry.source
-                if suffix := next(suffixes, ""):
+                if (suffix := next(suffixes, None)) is not None:
                     self._suffixes[key] = suffix
                 if self._keeps_raws:
                     self.raws[f"Pod/{key}"] = raw

@@ -46,7 +46,7 @@ def reach_of_workload(obj: schema.CustomResource) -> Reach:
 
     selectors = []
     try:
-        for template in other_kinds.pod_templates(fields.to_field(obj)["spec"]):
+        for template, _ in other_kinds.pod_templates(fields.to_field(obj)["spec"]):
             spec = template if "containers" in template.mapping() else template["spec"]
             selector = spec["nodeSelector"].mapping()
             selectors.append(tuple((key, str(value)) for key, value in selector.items()))

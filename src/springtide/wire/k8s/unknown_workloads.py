@@ -17,9 +17,6 @@ _TYPOS_MAX: Final = 2
 _SIZES: Final = frozenset({"requests", "limits", "cpu", "memory", "gpu"})
 # Kinds with these endings describe or check pods without running them.
 _PASSIVE: Final = ("Template", "Policy", "Runtime", "Config", "Definition", "Revision")
-# Kinds that run pods although they need no list of containers, or have a passive ending.
-_RUN_PODS: Final = frozenset({"SparkApplication", "LLMInferenceService", "DeploymentConfig"})
-
 
 # Further endings, and API groups, of common custom resources that run no pods.
 _NO_PODS: Final = (
@@ -60,16 +57,16 @@ def misspelling(group: str, kind: str) -> MalformedObjectError | None:
     return None
 
 
-def may_run_pods(kind: str, data: bytes) -> bool:
+def may_run_pods(data: bytes) -> bool:
     """Return whether an object is worth decoding for `runs_pods`."""
-    return kind in _RUN_PODS or b'"container' in data
+    return b'"container' in data
 
 
 def runs_pods(kind: str, spec: object) -> bool:
     """Return whether an object of an unsupported kind carries a pod template that it would run."""
     # A Workload mirrors a job, and is never the source of its pods.
-    if kind in _RUN_PODS or kind == "Workload" or kind.endswith(_PASSIVE):
-        return kind in _RUN_PODS
+    if kind == "Workload" or kind.endswith(_PASSIVE):
+        return False
     stack = [("", spec)]
     while stack:
         key, value = stack.pop()

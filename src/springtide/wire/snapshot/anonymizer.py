@@ -262,7 +262,7 @@ class _Anonymizer:
         if (parent, field) == ("capacity", "requests"):
             return self._cel.attribute
         is_flat = not any(isinstance(item, dict | list) for item in value.values())
-        if field in fields.QUANTITIES and is_flat:
+        if field in fields.QUANTITIES and is_flat and "gpuType" not in value:
             return self._labels.key
         if field in fields.ATTRIBUTES and "requests" not in value:
             return self._cel.attribute

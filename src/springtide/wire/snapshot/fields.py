@@ -111,7 +111,7 @@ SELECTORS: Final = word_set(
 QUANTITIES: Final = word_set(
     "capacity allocatable requests limits resources allocatedResources podFixed overhead hard used "
     "deserved capability resource min max default defaultRequest maxLimitRequestRatio minResources "
-    "resourceUsage outputs flavors expectedCapacity"
+    "resourceUsage outputs flavors expectedCapacity custom"
 )
 """Maps whose keys are resource names, unless they hold further maps."""
 AMOUNTS: Final = word_set(
@@ -125,9 +125,9 @@ KEYS: Final = word_set("""
     resourceVCountName resourceVMemoryName resourceVCoreName resourceNameGCU resourceNameVGCU
     resourceNameDRSGCU resourceNameGCUMemory resourceNameGCUCore
     coveredResources input multiplyBy excludeResourcePrefixes nodeLabel required preferred
-    podSetSliceRequiredTopology
+    podSetSliceRequiredTopology gpuType
 """)
-RESOURCE_LISTS: Final = word_set("managedResources resources deviceClassMappings")
+RESOURCE_LISTS: Final = word_set("managedResources resources deviceClassMappings gpu")
 """Lists whose entries have a resource as their `name`."""
 PLUGIN_LISTS: Final = word_set("enabled disabled pluginConfig")
 MODELS: Final = word_set("vendor commonWord models hamiVnpuMode")

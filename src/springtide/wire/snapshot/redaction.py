@@ -2,7 +2,8 @@
 
 These are environment variable values, commands and arguments (unless requested), probes, lifecycle
 hooks, managed fields, the last applied configuration and driver parameters. Everything else is
-unchanged, even in malformed objects. Of NVIDIA_VISIBLE_DEVICES, it stays known whether it names GPUs,
+unchanged, even in malformed objects, but the kinds that only the reports read keep no field that is
+not read. Of NVIDIA_VISIBLE_DEVICES, it stays known whether it names GPUs,
 and of user data, whether it divides them.
 """
 
@@ -10,7 +11,9 @@ from typing import Any, Final
 
 from springtide.wire.bottlerocket import sharing_setting
 from springtide.wire.k8s.controllers.operators.kserve import CLAIM_SCHEME
+from springtide.wire.k8s.controllers.table import TABLE
 from springtide.wire.k8s.visible_devices import REDACTED_ENTRY, exposes_devices
+from springtide.wire.snapshot import fields
 from springtide.wire.snapshot.objects import Object
 
 LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
@@ -18,7 +21,7 @@ _ANYWHERE: Final = frozenset(
     {"managedFields", "selfLink", "preBootstrapCommands", "overrideBootstrapCommand", "userData"}
     # Settings of Ray and KServe that often hold credentials.
     | {"runtimeEnvYAML", "runtimeEnv", "serveConfigV2", "serveConfig", "rayStartParams"}
-    | {"gcsFaultToleranceOptions", "entrypoint", "storageUri", "storageUris"}
+    | {"gcsFaultToleranceOptions", "entrypoint", "storageUri", "storageUris", "uri"}
 )
 _CONTAINERS: Final = frozenset({"containers", "initContainers", "ephemeralContainers"})
 _CONTAINER_FIELDS: Final = frozenset(
@@ -27,9 +30,36 @@ _CONTAINER_FIELDS: Final = frozenset(
 _ARGUMENTS: Final = frozenset({"command", "args"})
 # Parameters that classes and volumes pass to drivers.
 _DRIVER_FIELDS: Final = frozenset({"parameters", "volumeAttributes"})
+# Their specs have settings of every sort, in which no list could name all secrets.
+_OPEN_KINDS: Final = {
+    kind for row in TABLE if row.listing != "queued" for kind in (row.kind, *row.runtimes)
+}
+_REDACTED_LATER: Final = _ARGUMENTS | {"env", "message"}
 
 
 def redact_object(value: Object, *, keeps_arguments: bool = False) -> Object:
+    if isinstance(kind := value.get("kind"), str) and kind in _OPEN_KINDS:
+        value = _read_fields(value, "")
+    return _redact_fields(value, keeps_arguments)
+
+
+def _read_fields(value: Any, field: str) -> Any:
+    if isinstance(value, list):
+        return [_read_fields(item, "") for item in value]
+    if not isinstance(value, dict):
+        return value
+    if field == "annotations":
+        # A conversion webhook keeps parts of the spec there.
+        return {key: item for key, item in value.items() if not str(item).startswith(("{", "["))}
+    has_own_keys = field in fields.LABELS or field in fields.QUANTITIES or field in fields.NAMED
+    return {
+        key: _read_fields(item, key)
+        for key, item in value.items()
+        if has_own_keys or key in fields.ALLOWED or key in _REDACTED_LATER
+    }
+
+
+def _redact_fields(value: Object, keeps_arguments: bool) -> Object:  # noqa: FBT001  handed down
     kept = {
         key: _redact_value(item, key, keeps_arguments)
         for key, item in value.items()
@@ -41,7 +71,9 @@ def redact_object(value: Object, *, keeps_arguments: bool = False) -> Object:
 
 
 def _is_on_claim(key: str, value: object) -> bool:
-    return key == "storageUri" and isinstance(value, str) and value.startswith(CLAIM_SCHEME)
+    return (
+        key in {"storageUri", "uri"} and isinstance(value, str) and value.startswith(CLAIM_SCHEME)
+    )
 
 
 def _redact_value(value: Any, field: str, keeps_arguments: bool) -> Any:  # noqa: FBT001  handed down
@@ -64,7 +96,7 @@ def _map(value: Object, keeps_arguments: bool) -> Any:  # noqa: FBT001  handed d
     has_lists = any(isinstance(value.get(key), list) for key in ("env", "command", "args"))
     if has_lists or "readinessProbe" in value or "livenessProbe" in value:
         return _container(value, keeps_arguments)
-    return redact_object(value, keeps_arguments=keeps_arguments)
+    return _redact_fields(value, keeps_arguments)
 
 
 def _container(value: Any, keeps_arguments: bool) -> Any:  # noqa: FBT001  handed down
@@ -74,7 +106,7 @@ def _container(value: Any, keeps_arguments: bool) -> Any:  # noqa: FBT001  hande
     container = {key: item for key, item in value.items() if key not in omitted}
     if isinstance(container.get("env"), list):
         container["env"] = [_variable(variable) for variable in container["env"]]
-    return redact_object(container, keeps_arguments=keeps_arguments)
+    return _redact_fields(container, keeps_arguments)
 
 
 def _variable(value: Any) -> Any:

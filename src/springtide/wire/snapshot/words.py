@@ -140,6 +140,7 @@ _AMOUNT: Final = re.compile(rf"[+-]?(?:[0-9]+(?:\.[0-9]*)?|\.[0-9]+){_UNIT}?")
 _VALUE: Final = re.compile(
     rf"[+-]?[0-9]{{1,6}}(?:\.[0-9]{{0,6}})?{_UNIT}?"
     r"|(?:[0-9]{1,4}(?:\.[0-9]{1,3})?(?:ns|us|ms|s|m|h)){1,3}"
+    r"|[0-9]{1,6}[kmgt]b?"
     r"|[0-9]{1,2}(?:x[0-9]{1,2}){1,2}"
     r"|v?[0-9]{1,4}(?:\.[0-9]{1,4}){0,2}(?:(?:alpha|beta)[0-9])?"
     r"|[0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]{8,18}(?:Z|[+-][0-9:]{5})?"
@@ -172,7 +173,7 @@ def is_model(text: str) -> bool:
 
 
 def is_value(word: str) -> bool:
-    """Return whether a word is well known, or a short number, duration, shape, version or time."""
+    """Return whether a word is well known, or a short number, size, duration, shape, version or time."""
     return not word or word in WELL_KNOWN or _VALUE.fullmatch(word) is not None
 
 

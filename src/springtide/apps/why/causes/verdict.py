@@ -18,7 +18,7 @@ from springtide.apps.why.causes.reported_warnings import ReportedWarning, newest
 from springtide.apps.why.causes.reused_nodes import ReusedNodes
 from springtide.apps.why.causes.starting import Preemption
 from springtide.apps.why.causes.wasted import WastedRoom
-from springtide.apps.why.causes.workload import LaterStep
+from springtide.apps.why.causes.workload import LaterStep, UncountedPods
 from springtide.apps.why.report import GETTING_ROOM, Verdict, WastedDevices
 from springtide.apps.why.selection.custom_jobs import custom_entry
 from springtide.apps.why.selection.job_selection import SelectedJob
@@ -59,6 +59,9 @@ class JobEvaluator:
         # 1. Predict.
         causes = JobCauses(cluster, job)
         found = causes.first()
+        uncounted = [item for item in known if item.hides_more_pods and item.object == job.label]
+        if uncounted and found.cause.verdict is Verdict.STARTS_NOW:
+            found = found._replace(cause=UncountedPods(problem=uncounted[0]))
         pending, planned, wait = causes.pending, causes.planned, found.wait
         if wait is None and found.cause.waits_in_line:
             wait = causes.wait

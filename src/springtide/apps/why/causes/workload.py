@@ -47,6 +47,17 @@ class Paused(Cause, frozen=True, kw_only=True):
         return (Remedy("Resume", "Set `paused: false`, or run `kubectl rollout resume`."),)
 
 
+class UncountedPods(Cause, frozen=True, kw_only=True):
+    """There is room for the pods that are known, which says nothing about the job."""
+
+    verdict: Verdict = Verdict.UNKNOWN
+    problem: InputProblem
+    kind: ClassVar[str] = "UncountedPods"
+
+    def describe(self, _job: Diagnosis) -> str:
+        return f"gets no verdict: {self.problem.finding}"
+
+
 class NotEvaluated(Cause, frozen=True, kw_only=True):
     verdict: Verdict = Verdict.UNKNOWN
     kind: ClassVar[str] = "NotEvaluated"

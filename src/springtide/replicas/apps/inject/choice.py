@@ -14,7 +14,7 @@ _SHORT_KINDS: Final = {"deploy": "deployment", "sts": "statefulset"}
 # A kind with runtimes has no pod template that could be meant.
 _OTHER_WORKLOADS: Final = (
     "Rollout",
-    *(row.kind for row in TABLE if row.is_service and not row.runtimes),
+    *(row.kind for row in TABLE if row.is_service and not row.runtimes and row.listing != "never"),
 )
 _PLAIN_HOOK: Final = 'give the pods the plain hook of the page "Do I need it?" in the manual'
 _NAMES_SHOWN: Final = 10

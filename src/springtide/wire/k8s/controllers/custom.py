@@ -1,6 +1,7 @@
 """The desired state of a custom workload, evaluated from its row of the table."""
 
 import math
+import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
@@ -11,9 +12,16 @@ from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.problem import Reach
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, Milestone, WorkloadRole
-from springtide.wire.k8s.controllers.fields import Field, merge, to_field
-from springtide.wire.k8s.controllers.kind import Count, RoleRule, WorkloadKind
+from springtide.wire.k8s.controllers.desired import (
+    Caveat,
+    DesiredState,
+    Milestone,
+    WorkloadRole,
+    as_written,
+)
+from springtide.wire.k8s.controllers.fields import ROOT, Field, When, merge, steps, to_field
+from springtide.wire.k8s.controllers.kind import WORKER, Count, RoleRule, WorkloadKind
+from springtide.wire.k8s.controllers.patterns import Filler, source_of
 from springtide.wire.k8s.controllers.volcano_topology import volcano_job_topology
 from springtide.wire.k8s.decode_cache import decode_typed
 from springtide.wire.k8s.workloads import namespace_of
@@ -39,10 +47,14 @@ def custom_state(
     unsupported = [test.path for test in row.unsupported if root.passes(test)]
     caveats = [Caveat(path, _UNSUPPORTED, reach=Reach(only_narrows=True)) for path in unsupported]
     root = row.resolve(root, _visible(runtimes, resource, row), caveats)
-    roles = _with_order(tuple(_roles(root, row, resource.metadata.name)), root, row)
+    for gap in row.gaps:
+        if root.passes(When(gap.path)):
+            caveats.append(Caveat(gap.path, gap.message, hides_more_pods=True))
+    roles = _with_order(tuple(_roles(root, row)), root, row)
     if not roles and row.needs_roles(root):
         path = row.roles[0].path.removesuffix(".*")
         raise MalformedObjectError(path, "this field is missing or empty; add the pod templates.")
+    caveats += _unknown_selections(roles, row)
     # Volcano's own Jobs get a PodGroup whatever their scheduler.
     is_own = not row.scheduler and any(r.template.spec.scheduler_name == scheduler for r in roles)
     if is_own:
@@ -69,6 +81,18 @@ def custom_state(
         topology=volcano_job_topology(root["spec"]) if row.has_volcano_spec else None,
         managed_by=_other_manager(root, row),
     )
+
+
+def _unknown_selections(roles: Sequence[WorkloadRole], row: WorkloadKind) -> Iterator[Caveat]:
+    """Report the constraints that depend on labels which the operator adds and the row does not."""
+    for role in roles:
+        spec = role.template.spec
+        text = (bytes(spec.affinity) + bytes(spec.topology_spread_constraints)).decode()
+        for key in re.findall(r'"([^"]+)"', text):
+            is_known = any(key in other.template.metadata.labels for other in roles)
+            if key.startswith(row.other_labels) and not is_known:
+                message = f"its pods select each other by the label {key}, which is not modelled."
+                yield Caveat(as_written(role.path, role.origins), message)
 
 
 def _other_manager(root: Field, row: WorkloadKind) -> str:
@@ -107,81 +131,96 @@ def _visible(
     runtimes: Sequence[schema.CustomResource], resource: schema.CustomResource, row: WorkloadKind
 ) -> dict[tuple[str, str], Field]:
     """Return the specs of the runtimes that the workload may use, by kind and name."""
-    if not row.runtimes:
-        return {}
-    namespaced, cluster_scoped = row.runtimes
-    return {
-        (runtime.kind, runtime.metadata.name): Field(
-            to_field(runtime)["spec"].value, f"{runtime.kind}/{runtime.metadata.name} spec"
-        )
-        for runtime in runtimes
-        if runtime.kind == cluster_scoped
-        or (runtime.kind, namespace_of(runtime.metadata))
-        == (namespaced, namespace_of(resource.metadata))
-    }
+    visible: dict[tuple[str, str], Field] = {}
+    for runtime in runtimes:
+        kind, name, namespace = runtime.kind, runtime.metadata.name, namespace_of(runtime.metadata)
+        is_own = namespace == namespace_of(resource.metadata) or kind in row.runtimes[1:]
+        is_shared = namespace == row.runtime_namespace and (kind, name) not in visible
+        if kind in row.runtimes and (is_own or is_shared):
+            visible[kind, name] = Field(to_field(runtime)["spec"].value, f"{kind}/{name} spec")
+    return visible
 
 
-def _roles(root: Field, row: WorkloadKind, workload_name: str) -> Iterator[WorkloadRole]:
+def _roles(root: Field, row: WorkloadKind) -> Iterator[WorkloadRole]:
+    for rule in row.roles:
+        for index, field in enumerate(root.select(rule.path)):
+            entry = Field(field.mapping() | {ROOT: root.value}, field.path)
+            is_wanted = rule.only_if is None or entry.passes(rule.only_if)
+            if is_wanted and not (rule.unless and entry.passes(rule.unless)):
+                yield _role(entry, rule, row, _role_name(entry, rule, index))
+
+
+def _role(entry: Field, rule: RoleRule, row: WorkloadKind, name: str) -> WorkloadRole:
+    root, filler = entry[ROOT], Filler()
+    value = name + rule.suffix if rule.label_value is None else rule.label_value
+    path = (source_of(rule.pod, entry) or entry).path or "spec"
+    template = Field(filler.fill(rule.pod, entry, path), path)
+    merged = merge(_defaults(root, rule, row, value), template.mapping())
+    claims = Field(
+        filler.fill(rule.claims, entry), (source_of(rule.claims, entry) or entry).path
+    ).entries()
+    claims += row.claim_templates(root, template)
+    if claims and rule.claim_suffix:
+        # A claim takes the place of the volume that is named after its template.
+        names = {claim["metadata.name"].text() for claim in claims}
+        volumes = template.select("spec.volumes.*")
+        merged["spec"]["volumes"] = [v.value for v in volumes if v["name"].text() not in names]
+    raw = msgspec.json.encode(merged)
+    try:
+        decoded = decode_typed(raw, _TEMPLATE, path=template.path)
+    except MalformedObjectError as error:
+        raise MalformedObjectError(as_written(error.field, filler.origins), error.reason) from error
+    factors = [_count(entry, factor) for factor in rule.counts]
+    count = math.prod(factors)
+    # Pods that run in waves cannot need each other, and the last wave may be smaller.
+    joins_gang = rule.joins_gang and not any(
+        factor.has_waves and entry[factor.at_most].count(0) > _count(entry, factor)
+        for factor in rule.counts
+    )
+    return WorkloadRole(
+        name=name.lower() + rule.suffix,
+        label_value=value.lower(),
+        count=count,
+        template=decoded,
+        path=template.path,
+        origins=filler.origins,
+        raw=msgspec.Raw(raw),
+        gang_minimum=entry[rule.gang_minimum].count(count) if joins_gang else 0,
+        joins_gang=joins_gang,
+        waits=bool(count and entry[rule.depends_on].value),
+        child_size=factors[-1] if factors[1:] else 1,
+        own_labels=rule.own_labels,
+        claims=tuple(claims),
+        claim_suffix=rule.claim_suffix,
+    )
+
+
+def _defaults(root: Field, rule: RoleRule, row: WorkloadKind, role: str) -> dict[str, object]:
+    """Return the labels and the inherited fields that the operator gives a role's template."""
+    workload = root["metadata.name"].text()
     inherited = {"schedulerName": row.scheduler} if row.scheduler else {}
     inherited |= {key: value for key in row.inherited if (value := root["spec"][key].text())}
-    for rule in row.roles:
-        for index, entry in enumerate(root.select(rule.path)):
-            if (rule.only_if is not None and not entry.passes(rule.only_if)) or (
-                rule.unless is not None and entry.passes(rule.unless)
-            ):
-                continue
-            name = _role_name(entry, rule, index)
-            value = name if rule.label_value is None else rule.label_value
-            labels = dict.fromkeys(row.name_labels, workload_name)
-            labels |= {key: text or f"{workload_name[:50]}-new" for key, text in rule.added_labels}
-            if value and row.role_labels:
-                labels[row.role_labels[0]] = value
-            template = _template(entry, rule)
-            defaults = {"metadata": {"labels": labels}, "spec": inherited}
-            merged = merge(defaults, template.mapping())
-            if claims := tuple(row.claim_templates(root, template)):
-                # A claim takes the place of the volume that is named after its template.
-                names = {claim["metadata.name"].text() for claim in claims}
-                volumes = template.select("spec.volumes.*")
-                kept = [item.value for item in volumes if item["name"].text() not in names]
-                merged["spec"]["volumes"] = kept
-            raw = msgspec.json.encode(merged)
-            count = math.prod(_count(entry, factor) for factor in rule.counts)
-            # Pods that run in waves cannot need each other, and the last wave may be smaller.
-            joins_gang = rule.joins_gang and not any(
-                factor.has_waves and entry[factor.at_most].count(0) > _count(entry, factor)
-                for factor in rule.counts
-            )
-            yield WorkloadRole(
-                name=name,
-                label_value=value,
-                count=count,
-                template=decode_typed(raw, _TEMPLATE, path=template.path),
-                path=template.path,
-                raw=msgspec.Raw(raw),
-                gang_minimum=entry[rule.gang_minimum].count(count) if joins_gang else 0,
-                joins_gang=joins_gang,
-                waits=bool(count and entry[rule.depends_on].value),
-                child_size=math.prod(_count(entry, factor) for factor in rule.counts[1:]),
-                own_labels=rule.own_labels,
-                claims=claims,
-                claim_suffix=rule.claim_suffix,
-            )
+    labels = dict.fromkeys(row.name_labels, workload) | dict([row.mark] if row.mark else ())
+    labels |= {key: text or f"{workload[:50]}-new" for key, text in rule.added_labels}
+    if row.rank_labels and rule.suffix == WORKER:
+        role, labels[row.rank_labels[0]] = role.removesuffix(WORKER), "1"
+    if role and row.role_labels:
+        labels[row.role_labels[0]] = role.lower() if row.has_fixed_roles else role
+    return {"metadata": {"labels": labels}, "spec": inherited}
 
 
 def _role_name(entry: Field, rule: RoleRule, index: int) -> str:
     if rule.name_path:
-        return entry[rule.name_path].text().lower() or f"default{index}"
-    return rule.name or entry.path.rpartition(".")[2].lower()
-
-
-def _template(entry: Field, rule: RoleRule) -> Field:
-    templates = (field for path in rule.templates for field in entry.select(path))
-    return next(templates, Field(rule.default_template, entry[rule.templates[-1]].path))
+        return entry[rule.name_path].text() or f"default{index}"
+    return steps(entry.path)[-1] if rule.name is None else rule.name
 
 
 def _count(entry: Field, rule: Count) -> int:
-    number = max(entry[rule.path].count(rule.default), entry[rule.at_least].count(0))
+    default = rule.default if isinstance(rule.default, int) else _count(entry, rule.default)
+    number = entry[rule.path].count(default) // max(1, entry[rule.divisor].count(1))
+    if parts := rule.parts and entry.select(rule.parts):
+        number = sum(part["replicas"].count(1) for part in parts)
+    number = max(number, entry[rule.at_least].count(0))
     return max(0, min(number, entry[rule.at_most].count(number)) - rule.minus)
 
 

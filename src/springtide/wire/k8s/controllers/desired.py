@@ -1,5 +1,6 @@
 """The desired state of a workload, in one form for all kinds."""
 
+import re
 from collections.abc import Mapping, Sequence
 from enum import Enum
 from typing import Final, NamedTuple
@@ -34,11 +35,13 @@ class WorkloadRole(msgspec.Struct, frozen=True, kw_only=True):
     One that `waits` is created once others run, and `deadlock` says why they never do.
     Its pods are created only `after` those of some roles, by name, have reached a milestone.
     Each child, such as a Job or group, has `child_size` of them. `claims` are claim templates.
+    If the operator assembles the template, `origins` has the user's path for each of its parts.
     """
 
     count: int
     template: schema.PodTemplate
     path: str
+    origins: Mapping[str, str] = {}
     raw: msgspec.Raw = schema.ABSENT
     name: str = ""
     label_value: str = ""
@@ -57,6 +60,14 @@ class WorkloadRole(msgspec.Struct, frozen=True, kw_only=True):
         """Return a label's value or a claim's suffix for one pod. A `rank` counts from 1."""
         child, pod = divmod(index, self.child_size)
         return pattern.format(name=workload, role=self.name, child=child, pod=pod, rank=pod + 1)
+
+
+def as_written(text: str, origins: Mapping[str, str]) -> str:
+    """Return a path or a message with the user's paths in place of those of an assembled template."""
+    if not origins:
+        return text
+    paths = "|".join(map(re.escape, sorted(origins, key=len, reverse=True)))
+    return re.sub(rf"({paths})(?!\w)", lambda match: origins[match[0]], text)
 
 
 class Caveat(msgspec.Struct, frozen=True):
@@ -119,7 +130,13 @@ def phases_of(
 
 
 def missing_runtime(
-    field: str, plurals: str, *, has_resources: bool, name: str, others: Sequence[str]
+    field: str,
+    plurals: str,
+    *,
+    has_resources: bool,
+    name: str,
+    others: Sequence[str],
+    noun: str = "runtime",
 ) -> Caveat:
     """Report an absent runtime; this blocks unless the workload states its own resources.
 
@@ -128,14 +145,14 @@ def missing_runtime(
     if name and others:
         similar = closest_match(name, others)
         remedy = f"Did you mean {similar}?" if similar else "Create it, or correct the name."
-        return Caveat(field, f"its runtime {name} does not exist. {remedy}", prevents_pods=True)
+        return Caveat(field, f"its {noun} {name} does not exist. {remedy}", prevents_pods=True)
     effect = (
         "only the workload's own resources and constraints are used"
         if has_resources
         else "the resources of its pods are unknown"
     )
     message = (
-        f"its runtime is not in the input, so {effect}. "
+        f"its {f'{noun} {name}'.strip()} is not in the input, so {effect}. "
         f"Add the output of `kubectl get {plurals} -A -o json`."
     )
-    return Caveat(field, message, is_blocking=not has_resources)
+    return Caveat(field, message, is_blocking=not has_resources, hides_more_pods=not has_resources)

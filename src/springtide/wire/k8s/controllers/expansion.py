@@ -142,7 +142,7 @@ class WorkloadExpander:
 
     def _names(self, workload: WorkloadKey, missing_role: MissingRole) -> list[str]:
         role, number = missing_role.role.name, 0
-        prefix = f"{workload.name}-{role}" if role else workload.name
+        prefix = workload.name if role in {"", workload.name} else f"{workload.name}-{role}"
         names: list[str] = []
         while len(names) < missing_role.count:
             name, number = f"{prefix}-{number}", number + 1

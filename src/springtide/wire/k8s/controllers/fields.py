@@ -12,10 +12,12 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import decode_untyped, parse_resources
 from springtide.wire.validation import to_object_error, without_nulls
 
-_STEP: Final = re.compile(r'\["([^"]+)"\]|([^.\[]+)')
+_STEP: Final = re.compile(r'\["([^"]+)"\]|\[(name=[^\]]+)\]|([^.\[]+)')
+ROOT: Final = "$"
+"""The first step of a path that starts at the whole object, and not at a role's entry."""
 
 
-class When(msgspec.Struct, frozen=True):
+class When(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """A test that a field is set, or has one of `values`; None matches an omitted last field."""
 
     path: str
@@ -32,7 +34,11 @@ class Field(msgspec.Struct, frozen=True):
         """Return the field at a relative path; the empty path is always absent."""
         field = self if path else Field(None)
         for key in steps(path):
-            field = Field(field.mapping().get(key), _join(field.path, key))
+            if key.startswith("name="):
+                named = (item for item in field.entries() if item["name"].value == key[5:])
+                field = next(named, Field(None, field.path))
+            else:
+                field = Field(field.mapping().get(key), join(field.path, key))
         return field
 
     def select(self, path: str) -> list[Field]:
@@ -48,7 +54,7 @@ class Field(msgspec.Struct, frozen=True):
     def entries(self) -> list[Field]:
         """Return the entries of a list, or the values of a map in the order of their keys."""
         if isinstance(self.value, dict):
-            return [Field(self.value[key], _join(self.path, key)) for key in sorted(self.value)]
+            return [Field(self.value[key], join(self.path, key)) for key in sorted(self.value)]
         items: list[Any] = self.typed(list, [])
         return [Field(item, f"{self.path}[{index}]") for index, item in enumerate(items)]
 
@@ -94,7 +100,7 @@ class Field(msgspec.Struct, frozen=True):
 
 def to_field(resource: schema.CustomResource) -> Field:
     """Return the root of a custom resource."""
-    metadata = {"labels": resource.metadata.labels, "annotations": resource.metadata.annotations}
+    metadata = {key: getattr(resource.metadata, key) for key in ("name", "labels", "annotations")}
     parts = (("spec", resource.spec), ("status", resource.status))
     try:
         body = {key: without_nulls(decode_untyped(raw)) for key, raw in parts if raw}
@@ -123,12 +129,15 @@ def nest(path: str, value: object) -> Any:
 @cache
 def steps(path: str) -> tuple[str, ...]:
     """Return the keys of a path."""
-    return tuple(quoted or bare for quoted, bare in _STEP.findall(path))
+    return tuple(map("".join, _STEP.findall(path)))
 
 
 def _are_named(entries: Iterable[object]) -> bool:
     return all(isinstance(entry, dict) and isinstance(entry.get("name"), str) for entry in entries)
 
 
-def _join(path: str, key: str) -> str:
+def join(path: str, key: str) -> str:
+    """Return the path of a key below another path."""
+    if key == ROOT:
+        return ""
     return f"{path}.{key}".lstrip(".") if key.isidentifier() else f'{path}["{key}"]'

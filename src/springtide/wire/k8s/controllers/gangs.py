@@ -23,8 +23,7 @@ from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.desired import DesiredState, WorkloadRole
 from springtide.wire.k8s.controllers.kind import COMPLETION_INDEX, WorkloadKind
 from springtide.wire.k8s.controllers.missing import desired_state
-from springtide.wire.k8s.controllers.operators.jobset import JOB_SET
-from springtide.wire.k8s.controllers.table import TABLE, WORKLOAD_KINDS, row_of
+from springtide.wire.k8s.controllers.table import JOB_SET, TABLE, WORKLOAD_KINDS, row_of
 from springtide.wire.k8s.decode_cache import DecodeCache
 from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey, namespace_of

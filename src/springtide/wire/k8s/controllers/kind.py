@@ -1,13 +1,14 @@
-"""What other code can ask of a workload kind. The modules in `operators` give the answers.
+"""What other code can ask of a workload kind. `table.yaml` has a row for each kind.
 
-Paths are written as in error messages; `*` selects every entry of a list or map.
+Paths are written as in error messages. `*` selects every entry of a list or map, `[name=main]` the
+entry of that name, and a leading `$` the whole object.
 """
 
 from collections import Counter, defaultdict
 from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from enum import Enum
-from typing import ClassVar, Final, Protocol
+from typing import Any, ClassVar, Final, Literal, Protocol
 
 from msgspec import Struct
 
@@ -19,6 +20,7 @@ from springtide.wire.k8s.workloads import WorkloadKey
 COMPLETION_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 """The annotation by which the pods of an Indexed Job are known."""
 ANY_ROLE: Final = "*"
+WORKER: Final = "-worker"
 PLACEMENT_FIELDS: Final = frozenset(
     {"labels", "annotations", "nodeSelector", "tolerations", "schedulingGates"}
 )
@@ -31,38 +33,41 @@ Runtimes = Mapping[tuple[str, str], Field]
 """The specs of the runtimes that a workload may use, by kind and name."""
 
 
-class Count(Struct, frozen=True):
+class Count(Struct, frozen=True, forbid_unknown_fields=True):
     """A number in a role's entry, clamped by the fields `at_least` and `at_most`.
 
+    If there are `parts`, it is the sum of their `replicas` instead.
     With `has_waves`, `at_most` pods run in all, and further ones start as earlier ones succeed.
     """
 
     path: str
-    default: int = 1
+    default: int | Count = 1
+    divisor: str = ""
+    parts: str = ""
     at_least: str = ""
     at_most: str = ""
     minus: int = 0
     has_waves: bool = False
 
 
-REPLICAS: Final = Count("replicas")
-
-
-class RoleRule(Struct, frozen=True):
+class RoleRule(Struct, frozen=True, forbid_unknown_fields=True):
     """Pods that share a template. The other paths are relative to each entry at `path`.
 
-    A role is named by its field `name_path`, else by `name`, else by its key in a map. Its size is
-    the product of `counts`. The first of `templates` that exists is used, else `default_template`.
+    A role is named by its field `name_path`, else by `name`, else by its key in a map, and then the
+    `suffix`. Its size is the product of `counts`. `pod` is the pattern of its template, and `claims`
+    that of its claim templates.
     The operator gives its pods the `added_labels`; an empty value stands for a hash of their job.
-    `own_labels` differ among its pods, as does the `claim_suffix`; see `WorkloadRole.fill`.
+    `own_labels` differ among its pods, as does the `claim_suffix`; see `WorkloadRole.fill`. Without
+    that suffix, claims keep their names, and only the volumes that name them mount them.
     The field `depends_on` names the roles that must run before it is created.
     """
 
     path: str
-    name: str = ""
+    name: str | None = None
     name_path: str = ""
-    templates: tuple[str, ...] = ("template",)
-    default_template: object = None
+    suffix: str = ""
+    pod: Any = "$(template)"
+    claims: Any = None
     counts: tuple[Count, ...] = ()
     only_if: When | None = None
     unless: When | None = None
@@ -72,10 +77,17 @@ class RoleRule(Struct, frozen=True):
     label_value: str | None = None
     added_labels: tuple[tuple[str, str], ...] = ()
     own_labels: tuple[tuple[str, str], ...] = ()
-    claim_suffix: str = "{name}"
+    claim_suffix: str = ""
 
 
-class GangRule(Struct, frozen=True):
+class Gap(Struct, frozen=True, forbid_unknown_fields=True):
+    """If the field is set, the workload has pods or needs that cannot be told from the input."""
+
+    path: str
+    message: str
+
+
+class GangRule(Struct, frozen=True, forbid_unknown_fields=True):
     """Pods start together if they use a gang scheduler or a test in `when` passes.
 
     `minimum` defaults to all pods. With `replicas`, each replica is a gang of its own, and a pod
@@ -93,7 +105,7 @@ class GangRule(Struct, frozen=True):
     sequential: tuple[When, ...] = ()
 
 
-class EndRule(Struct, frozen=True, kw_only=True):
+class EndRule(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The final values of the state at `path`, which has its `reason` and `message` beside it."""
 
     path: str
@@ -182,23 +194,38 @@ class Update(Protocol):
         """Return the roles of a stored workload, if the applied one has pods."""
 
 
-class WorkloadKind(Struct, frozen=True, kw_only=True):
+class WorkloadKind(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A kind's row, and the rules of an operator that does nothing special.
 
-    The fields say where things are, and snapshots keep their words. A subclass overrides the class
-    variables and methods. `root` is the whole object; reading it may raise MalformedObjectError.
+    The fields say where things are, and snapshots keep their words. A subclass overrides methods for
+    what fields cannot say. `root` is the whole object; reading it may raise MalformedObjectError.
     """
 
     group: str
     kind: str
     versions: tuple[str, ...] = ("v1",)
+    # The operator, and the version of its source from which the row was read.
+    source: str = ""
+    # The module and the subclass in `operators` with what the fields cannot say.
+    rules: str = ""
+    # Whether a live cluster is asked for it; see `ApiKind`.
+    listing: Literal["queued", "report", "never"] = "queued"
     roles: tuple[RoleRule, ...] = ()
     gang: GangRule | None = None
     # The labels in which the controller writes the workload's name and a pod's role.
     name_labels: tuple[str, ...] = ()
     role_labels: tuple[str, ...] = ()
-    # The kinds of the objects that hold its templates: namespaced, then cluster-scoped.
+    # The label and value that its pods also have, if other programs use the same name label.
+    mark: tuple[str, str] | None = None
+    # The labels that number the pods of a group. The role of all but the first ends in `-worker`.
+    rank_labels: tuple[str, ...] = ()
+    # The beginnings of further labels that its operator gives the pods.
+    other_labels: tuple[str, ...] = ()
+    # The kinds of the objects that hold its templates: namespaced, then any cluster-scoped one.
     runtimes: tuple[str, ...] = ()
+    runtime_versions: tuple[str, ...] = ("v1alpha1",)
+    # The namespace whose runtimes all others may use.
+    runtime_namespace: str = ""
     # Pod spec fields that default to the workload's spec field of the same name.
     inherited: tuple[str, ...] = ()
     scheduler: str = ""
@@ -218,88 +245,94 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
     delegates: bool = False
     # Placement constraints that are not modelled.
     unsupported: tuple[When, ...] = ()
+    gaps: tuple[Gap, ...] = ()
+    # The condition that is false until all its parts work.
+    ready_condition: str = ""
 
-    short_names: ClassVar[Words] = ()
+    short_names: Words = ()
     # What answers call its controller, if not "the KIND operator".
-    controller_name: ClassVar[str] = ""
-    # The paths and enumerated values that its methods read, and the names with a fixed meaning.
-    snapshot_paths: ClassVar[Words] = ()
-    snapshot_names: ClassVar[Words] = ()
-    # The maps among them whose keys are names, and the phrases that they look for in messages.
-    snapshot_maps: ClassVar[Words] = ()
-    snapshot_phrases: ClassVar[Words] = ()
+    controller_name: str = ""
+    # Its maps whose keys are the user's names.
+    name_maps: Words = ()
 
     # It runs until it is deleted, and may be scaled to zero.
-    is_service: ClassVar[bool] = False
+    is_service: bool = False
     # Its pods may end one after the other, and so make room for the rest.
-    runs_in_turns: ClassVar[bool] = False
+    runs_in_turns: bool = False
     # Its own conditions that stay true once it has had its pods.
-    has_run_conditions: ClassVar[Words] = ()
+    has_run_conditions: Words = ()
     # Autoscalers can set its `spec.replicas`.
-    is_scalable: ClassVar[bool] = False
+    is_scalable: bool = False
     # Its operator adds no volume or name to a template.
-    has_complete_templates: ClassVar[bool] = False
+    has_complete_templates: bool = False
     # Once resolved, it has its network topology where a Volcano Job has it.
-    has_volcano_spec: ClassVar[bool] = False
+    has_volcano_spec: bool = False
 
     # The label that tells the pods of this service's cluster from those of a job's.
-    service_label: ClassVar[str] = ""
+    service_label: str = ""
     # The label or annotation with a pod's number within its role.
-    index_label: ClassVar[str] = ""
+    index_label: str = ""
     # Without that, the number ends the name of a pod that has its role in an annotation.
-    numbers_pod_names: ClassVar[bool] = False
+    numbers_pod_names: bool = False
     # The roles whose pods take the first ranks.
-    leading_roles: ClassVar[Words] = ()
+    leading_roles: Words = ()
     # The operator defines what the values of the first of `role_labels` mean, and not the user.
-    has_fixed_roles: ClassVar[bool] = False
+    has_fixed_roles: bool = False
     # Losing a pod restarts or fails others, unless the annotation says that its group has size 1.
-    restarts_together: ClassVar[bool] = False
-    group_size_annotation: ClassVar[str] = ""
+    restarts_together: bool = False
+    group_size_annotation: str = ""
     # The label by which an exclusive topology becomes anti-affinity, and a word for what it names.
-    exclusive_unit: ClassVar[tuple[str, str]] = ("", "")
+    exclusive_unit: tuple[str, str] = ("", "")
 
     # Child objects own its pods, which name it in the first of `name_labels`.
-    owns_indirectly: ClassVar[bool] = False
+    owns_indirectly: bool = False
     # That label is a child's, so it does not prove that a workload of this kind exists.
-    borrows_labels: ClassVar[bool] = False
+    borrows_labels: bool = False
+    # The kinds of its own children that own pods.
+    pod_owners: Words = ()
     # The built-in kind of which its operator creates objects for some roles.
-    child_kind: ClassVar[str] = ""
+    child_kind: str = ""
     # The kinds of the children for which `parent_name` has an answer.
-    named_children: ClassVar[Words] = ()
+    named_children: Words = ()
     # The kind of the cluster that it creates for its work, or selects.
-    cluster_kind: ClassVar[str] = ""
+    cluster_kind: str = ""
 
     # The gang scheduler watches it, to know what an eviction does to it.
-    has_eviction_terms: ClassVar[bool] = False
+    has_eviction_terms: bool = False
     # Its operator counts an evicted pod as failed or succeeded, unless the job is suspended.
-    is_saved_by_suspension: ClassVar[bool] = False
+    is_saved_by_suspension: bool = False
     # The field with the seconds after which it fails, even if its pods are pending.
-    deadline: ClassVar[str] = ""
+    deadline: str = ""
 
     # The fields of its spec that cannot change.
-    immutable: ClassVar[Words] = ()
+    immutable: Words = ()
     # The label in which the old and the new pods of a rollout differ.
-    revision_label: ClassVar[str] = ""
+    revision_label: str = ""
     # Each role has Deployments of its own instead, whose pods differ in their hashes.
-    rolls_each_role: ClassVar[bool] = False
+    rolls_each_role: bool = False
     # The condition that is true during a rollout.
-    updating_condition: ClassVar[str] = ""
+    updating_condition: str = ""
     # Its operator writes `status.observedGeneration` for every new spec.
-    reports_generation: ClassVar[bool] = False
+    reports_generation: bool = False
     # For a rollout that needs the `{room}` of the old pods: a sentence of its own, and the remedy.
-    rollout_problem: ClassVar[str] = ""
-    rollout_remedy: ClassVar[str] = ""
+    rollout_problem: str = ""
+    rollout_remedy: str = ""
 
     # Kueue has an integration for it. Otherwise it manages the pods one by one.
-    has_kueue_integration: ClassVar[bool] = False
+    has_kueue_integration: bool = False
     # That integration gates the pods, and admits each leader with its workers.
-    is_queued_by_group: ClassVar[bool] = False
+    is_queued_by_group: bool = False
     # Where the labels of its Jobs are, if Kueue manages those while the integration is off.
-    kueue_job_labels: ClassVar[str] = ""
+    kueue_job_labels: str = ""
     # Where it names a PriorityClass for Kueue.
-    kueue_priority_class: ClassVar[str] = ""
+    kueue_priority_class: str = ""
     # The init containers that its operator adds, which Kueue does not count.
-    added_init_containers: ClassVar[Words] = ()
+    added_init_containers: Words = ()
+
+    # What the methods read: paths and enumerated values, names, and phrases in messages.
+    snapshot_paths: ClassVar[Words] = ()
+    snapshot_names: ClassVar[Words] = ()
+    snapshot_phrases: ClassVar[Words] = ()
 
     @property
     def typed_name(self) -> str:
@@ -346,11 +379,18 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
         """
         yield from ()
 
+    def name_in(self, labels: Mapping[str, str]) -> str:
+        """Return the name of the workload of this kind that a pod's or child's labels give, or ''."""
+        if self.mark and labels.get(self.mark[0]) != self.mark[1]:
+            return ""
+        return labels.get(self.name_labels[0], "") if self.name_labels else ""
+
     def role_of(self, labels: Mapping[str, str]) -> str:
         """Return the `label_value` of the role of a pod or a child with these labels, or ''."""
         for key in self.role_labels:
             if key in labels:
-                return labels[key].lower()
+                is_worker = any(labels.get(rank, "0") != "0" for rank in self.rank_labels)
+                return labels[key].lower() + (WORKER if is_worker else "")
         return ""
 
     def unstarted_part(self, root: Field, unstaffed: Container[str], jobs: Counter[str]) -> str:
@@ -427,12 +467,15 @@ class WorkloadKind(Struct, frozen=True, kw_only=True):
 
     def rolls_pods(self, root: Field) -> bool:
         """Return whether the operator replaces the pods when their template changes."""
-        return bool(self.revision_label)
+        return bool(self.revision_label) or self.rolls_each_role
 
     def status(self, root: Field, generation: int) -> OperatorStatus | None:
         """Return what its status says beyond its pods. `generation` is 0 if the input lacks it."""
         if self.reports_generation and observed_generation(root, generation) < generation:
             return UNSEEN
+        ready = find_condition(root, self.ready_condition)
+        if ready["status"].value in ("False", "Unknown") and not self.is_idle(root):
+            return condition_status(Phase.STARTING, ready)
         return None
 
     def ending(self, root: Field) -> Ending | None:

@@ -22,12 +22,12 @@ from springtide.wire.k8s.controllers.desired import (
     JobPhase,
     Milestone,
     WorkloadRole,
+    as_written,
     phases_of,
 )
 from springtide.wire.k8s.controllers.fields import Field
-from springtide.wire.k8s.controllers.operators.jobset import JOB_SET
 from springtide.wire.k8s.controllers.ownership import Ownership
-from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
+from springtide.wire.k8s.controllers.table import JOB_SET, WORKLOAD_KINDS
 from springtide.wire.k8s.controllers.template_changes import needs_other_room
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_untyped
 from springtide.wire.k8s.pod_affinity import merge_label_keys
@@ -247,7 +247,11 @@ def _missing_roles(
             if role_pods and count <= 0:
                 continue
             raise MalformedObjectError(f"{path}.containers", "there is no container; add one.")
-        spec = to_spec(role.template.spec, cache, path=path, is_manifest=True)
+        try:
+            spec = to_spec(role.template.spec, cache, path=path, is_manifest=True)
+        except MalformedObjectError as error:
+            field = as_written(error.field, role.origins)
+            raise MalformedObjectError(field, error.reason) from error
         is_custom = isinstance(entry.workload, schema.CustomResource)
         if (
             is_custom
@@ -255,7 +259,7 @@ def _missing_roles(
             and role_pods
             and all(needs_other_room(spec, pod.spec) for pod in role_pods)
         ):
-            caveats.append(Caveat(path, NOT_PLANNED))
+            caveats.append(Caveat(as_written(path, role.origins), NOT_PLANNED))
         if count > 0:
             yield MissingRole(role, merge_label_keys(spec, role.template.metadata.labels), count)
 

@@ -1,6 +1,7 @@
-"""The pods of a manifest whose kind is not in the table: one for each template that it holds."""
+"""The pods of a manifest whose kind is not in the table: those of each template that it holds."""
 
 from collections.abc import Callable, Iterator
+from itertools import starmap
 from typing import Any, Final
 
 import msgspec
@@ -21,16 +22,6 @@ _BUILT_IN: Final = {
     ("apps", "Deployment"): schema.Deployment,
     ("apps", "StatefulSet"): schema.StatefulSet,
 }
-# These run `spec.replicas` pods of their only template, or one.
-_REPLICATED: Final = frozenset(
-    {
-        ("agents.x-k8s.io", "Sandbox"),
-        ("apps.kruise.io", "CloneSet"),
-        ("apps.openshift.io", "DeploymentConfig"),
-        ("argoproj.io", "Rollout"),
-        ("kubeflow.org", "Notebook"),
-    }
-)
 
 
 def other_state(
@@ -41,23 +32,27 @@ def other_state(
     spec, kind = to_field(entry.workload)["spec"], entry.key[:2]
     if kind == APP_WRAPPER:
         return _unwrap(entry, spec, state_of)
-    roles = tuple(map(_role, pod_templates(spec)))
-    if kind in _REPLICATED and len(roles) == 1:
-        return DesiredState(roles=(replace(roles[0], count=spec["replicas"].count(1)),))
+    roles = tuple(starmap(_role, pod_templates(spec)))
     return _numbered(DesiredState(roles=roles, caveats=(_unknown_count(entry.key.kind),)))
 
 
-def pod_templates(field: Field, depth: int = 0) -> Iterator[Field]:
-    """Yield the pod templates below a field, and the pod specs that are in none."""
+def pod_templates(field: Field, count: int = 1, depth: int = 0) -> Iterator[tuple[Field, int]]:
+    """Yield the pod templates below a field, and the pod specs that are in none.
+
+    Each comes with the product of the `replicas` above it, as a guess at its number of pods.
+    """
     if not isinstance(field.value, dict | list) or depth > _DEPTH_MAX:
         return
     if isinstance(field.value, dict) and (
         _is_pod_spec(field.value) or _is_pod_spec(field.value.get("spec"))
     ):
-        yield field
+        yield field, count
         return
+    replicas = field.value.get("replicas") if isinstance(field.value, dict) else None
+    if isinstance(replicas, int):
+        count *= max(1, replicas)
     for entry in field.entries():
-        yield from pod_templates(entry, depth + 1)
+        yield from pod_templates(entry, count, depth + 1)
 
 
 def _is_pod_spec(value: object) -> bool:
@@ -67,14 +62,14 @@ def _is_pod_spec(value: object) -> bool:
     )
 
 
-def _role(field: Field) -> WorkloadRole:
+def _role(field: Field, count: int) -> WorkloadRole:
     value = field.mapping()
     template = {"spec": value} if _is_pod_spec(value) else value
     raw = msgspec.json.encode(
         {key: template[key] for key in ("metadata", "spec") if key in template}
     )
     decoded = decode_typed(raw, _TEMPLATE, path=field.path)
-    return WorkloadRole(count=1, template=decoded, path=field.path, raw=msgspec.Raw(raw))
+    return WorkloadRole(count=count, template=decoded, path=field.path, raw=msgspec.Raw(raw))
 
 
 def _unwrap(
@@ -86,7 +81,7 @@ def _unwrap(
         kind = component["apiVersion"].text().rpartition("/")[0], component["kind"].text()
         if kind not in _BUILT_IN and kind not in WORKLOAD_KINDS:
             templates = list(pod_templates(component))
-            roles += map(_role, templates)
+            roles += starmap(_role, templates)
             if templates and kind != ("", "Pod"):
                 caveats.append(_unknown_count(kind[1]))
             continue
@@ -118,7 +113,7 @@ def _numbered(state: DesiredState) -> DesiredState:
 
 def _unknown_count(kind: str) -> Caveat:
     message = (
-        f"{kind} is not a known kind, so the number of its pods is unknown, and one is evaluated "
-        "for each pod template. To check them all, pass them as a Job."
+        f"{kind} is not a known kind, so the number of its pods is unknown, and only guessed from "
+        "its `replicas`. To check them all, pass them as a Job."
     )
     return Caveat("kind", message, hides_more_pods=True)

@@ -64,9 +64,7 @@ class Ownership:
         if owner is None or (owner.kind == "CronJob" and owner.uid != _new_uid(owner, namespace)):
             return
         for row in self._rows:
-            yield from self._by_name.get(
-                (row.kind, namespace, labels.get(row.name_labels[0], "")), ()
-            )
+            yield from self._by_name.get((row.kind, namespace, row.name_in(labels)), ())
         if owner.uid in self._by_uid:
             yield self._by_uid[owner.uid]
         elif named := self._by_name.get((owner.kind, namespace, owner.name)):

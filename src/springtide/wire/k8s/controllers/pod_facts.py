@@ -14,7 +14,9 @@ from springtide.wire.k8s.controllers.kind import COMPLETION_INDEX
 from springtide.wire.k8s.controllers.table import CLUSTER_KINDS, TABLE
 
 # A cluster does the work of its parent, so its own kind does not make it a service.
-_SERVICE_KINDS: Final = frozenset(row.kind for row in TABLE if row.is_service) - CLUSTER_KINDS
+_SERVICE_KINDS: Final = {
+    kind for row in TABLE if row.is_service for kind in (row.kind, *row.pod_owners)
+} - CLUSTER_KINDS
 _SERVICE_LABELS: Final = frozenset(row.service_label for row in TABLE if row.service_label)
 _ROLE_LABELS: Final = frozenset(row.role_labels[0] for row in TABLE if row.has_fixed_roles)
 _GROUP_SIZES: Final = {

@@ -1,29 +1,34 @@
-"""All custom workload kinds. A kind that is listed here is read from files and from a live cluster."""
+"""All custom workload kinds, from the rows of `table.yaml`."""
 
+from importlib import import_module
+from pathlib import Path
 from typing import Final
+
+import msgspec
+from msgspec.structs import asdict
 
 from springtide.model.workload import HASH_LABEL
 from springtide.wire.k8s.controllers.kind import WorkloadKind
-from springtide.wire.k8s.controllers.operators import (
-    jobset,
-    kserve,
-    kubeflow,
-    kuberay,
-    leader_worker_set,
-    trainer,
-    volcano,
-)
+from springtide.wire.k8s.controllers.operators.jobset import JobSet
+from springtide.wire.k8s.controllers.operators.leader_worker_set import LeaderWorkerSet
 from springtide.wire.k8s.workloads import WorkloadKey
 
-TABLE: Final[tuple[WorkloadKind, ...]] = (
-    *volcano.KINDS,
-    *kubeflow.KINDS,
-    *trainer.KINDS,
-    *jobset.KINDS,
-    *leader_worker_set.KINDS,
-    *kuberay.KINDS,
-    *kserve.KINDS,
+
+def _with_rules(row: WorkloadKind) -> WorkloadKind:
+    if not row.rules:
+        return row
+    module, name = row.rules.split(".")
+    rules: type[WorkloadKind] = getattr(import_module(f"{__package__}.operators.{module}"), name)
+    return rules(**asdict(row))
+
+
+_ROWS: Final = msgspec.json.decode(
+    Path(__file__).with_suffix(".json").read_bytes(), type=list[WorkloadKind]
 )
+TABLE: Final = tuple(map(_with_rules, _ROWS))
+"""A kind comes after those that it creates."""
+JOB_SET: Final = next(row for row in TABLE if isinstance(row, JobSet))
+LEADER_WORKER_SET: Final = next(row for row in TABLE if isinstance(row, LeaderWorkerSet))
 
 WORKLOAD_KINDS: Final = {(row.group, row.kind): row for row in TABLE}
 RUNTIME_KINDS: Final = tuple((row.group, kind) for row in TABLE for kind in row.runtimes)

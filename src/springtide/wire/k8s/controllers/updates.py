@@ -15,7 +15,13 @@ from springtide.wire.k8s import api_fields, schema
 from springtide.wire.k8s.admission_input import JOB_HAS_ENDED, NOT_STARTED
 from springtide.wire.k8s.controllers import rollouts
 from springtide.wire.k8s.controllers.apply import three_way_merge
-from springtide.wire.k8s.controllers.desired import NOT_PLANNED, Caveat, DesiredState, WorkloadRole
+from springtide.wire.k8s.controllers.desired import (
+    NOT_PLANNED,
+    Caveat,
+    DesiredState,
+    WorkloadRole,
+    as_written,
+)
 from springtide.wire.k8s.controllers.fields import Field, merge, nest, to_field
 from springtide.wire.k8s.controllers.kind import PLACEMENT_FIELDS, ChildSpec, WorkloadKind
 from springtide.wire.k8s.controllers.missing import desired_state, has_ended
@@ -271,7 +277,7 @@ class CustomUpdate:
         old = {role.name: decode_untyped(role.raw) for role in self.roles_of(self.key)}
         # A webhook restores the defaults that are lost when a list is replaced.
         return [
-            Caveat(f"{role.path}.spec", NOT_PLANNED)
+            Caveat(as_written(f"{role.path}.spec", role.origins), NOT_PLANNED)
             for role in state.roles
             if (template := old.get(role.name))
             and differs(three_way_merge(template, None, decode_untyped(role.raw)), template)
@@ -311,7 +317,7 @@ def _template_errors(state: DesiredState) -> str:
     for role in state.roles:
         template = decode_untyped(role.raw)
         if errors := api_fields.field_errors(template, api_fields.POD_TEMPLATE, role.path):
-            return errors
+            return as_written(errors, role.origins)
     return ""
 
 

@@ -18,6 +18,7 @@ from springtide.wire.k8s.admission_input import (
     object_of,
     submitted_labels,
 )
+from springtide.wire.k8s.controllers.desired import as_written
 from springtide.wire.k8s.pod_admission.dry_run import apply_dry_run
 from springtide.wire.k8s.pod_admission.plugins import AdmissionPlugins, AdmittedTemplate
 from springtide.wire.k8s.pod_admission.volume_claims import ClaimCreator, ephemeral_claims
@@ -62,7 +63,8 @@ def admit_manifests(
         if outcome.denial.startswith(NOT_STARTED):
             denials[key] = outcome.denial
         elif outcome.denial or template.deadlock:
-            denials[key] = f"{DENIED}: {outcome.denial}" if outcome.denial else template.deadlock
+            denial = as_written(outcome.denial, dict(template.origins))
+            denials[key] = f"{DENIED}: {denial}" if denial else template.deadlock
         elif pod.spec.volumes or ephemeral or template.claims:
             suffix = admission.claim_suffixes.get(key, pod.name)
             pod = claims.with_claims(pod, template, ephemeral, suffix)

@@ -71,6 +71,7 @@ def role_template(
     return ManifestTemplate(
         namespace=entry.key.namespace,
         path=missing_role.role.path,
+        origins=tuple(missing_role.role.origins.items()),
         labels=tuple(metadata.labels.items()),
         annotations=tuple(metadata.annotations.items()),
         spec=missing_role.spec,

@@ -86,8 +86,11 @@ class ClaimCreator:
         suffix: str,
     ) -> Pod:
         """Return the pod with its claims; those that cannot be evaluated become `CLAIM_VOLUMES`."""
-        generated = {f"{claim.name}-{suffix}": claim for claim in template.claims}
-        volumes: list[Volume] = [*map(ClaimVolume, generated), *pod.spec.volumes]
+        volumes: list[Volume] = [*pod.spec.volumes]
+        generated = {claim.name: claim for claim in template.claims}
+        if suffix:
+            generated = {f"{name}-{suffix}": claim for name, claim in generated.items()}
+            volumes = [*map(ClaimVolume, generated), *volumes]
         for claim in ephemeral:
             key = f"{pod.namespace}/{pod.name}-{claim.name}"
             if pod.owner is None and key in self._claims and key not in self._new_keys:

@@ -10,17 +10,12 @@ from springtide.model.node_labels import GKE_TPU_TOPOLOGY
 from springtide.model.pod import ALL_PEERS, Pod
 from springtide.model.resources import lookup
 from springtide.wire.k8s.controllers.desired import DesiredState, Milestone, WorkloadRole
-from springtide.wire.k8s.controllers.fields import Field, When
+from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.kind import (
-    COMPLETION_INDEX,
     PLACEMENT_FIELDS,
-    REPLICAS,
     ChildSpec,
-    Count,
-    GangRule,
     PeerGroup,
     Precondition,
-    RoleRule,
     Update,
     Words,
     WorkloadKind,
@@ -29,31 +24,6 @@ from springtide.wire.k8s.controllers.kind import (
     stated_minimum,
 )
 
-_JOB_KEYS: Final = (
-    *("jobset.sigs.k8s.io/job-key", "job-name", "batch.kubernetes.io/job-name"),
-    *("controller-uid", "batch.kubernetes.io/controller-uid"),
-)
-REPLICATED_JOBS: Final = RoleRule(
-    "spec.replicatedJobs.*",
-    name_path="name",
-    templates=("template.spec.template",),
-    counts=(
-        REPLICAS,
-        Count("template.spec.parallelism", at_most="template.spec.completions", has_waves=True),
-    ),
-    added_labels=(("jobset.sigs.k8s.io/job-key", ""),),
-    own_labels=(
-        *((key, "{name}-{role}-{child}") for key in _JOB_KEYS),
-        ("jobset.sigs.k8s.io/job-index", "{child}"),
-        (COMPLETION_INDEX, "{pod}"),
-    ),
-)
-_EXCLUSIVE_JOBS: Final = 'metadata.annotations["alpha.jobset.sigs.k8s.io/exclusive-topology"]'
-ORDERED_JOBS: Final = (
-    When("spec.replicatedJobs.*.dependsOn"),
-    When("spec.startupPolicy.startupPolicyOrder", ("InOrder",)),
-)
-SEQUENTIAL_JOBS: Final = (When("spec.replicatedJobs.*.dependsOn.*.status", ("Complete",)),)
 _EVICTION_FAILURES: Final = ("PodFailurePolicy", "DeadlineExceeded")
 _UNCOUNTED_RESTARTS: Final = ("RestartJobSetAndIgnoreMaxRestarts", "RestartJobAndIgnoreMaxRestarts")
 _COORDINATOR: Final = "jobset.sigs.k8s.io/coordinator"
@@ -62,12 +32,6 @@ _DROPS: Final = "kubectl would remove stored values, such as completionMode; add
 
 class ReplicatedJobs(WorkloadKind, frozen=True):
     """The rules that a JobSet shares with the kinds that become one."""
-
-    restarts_together = True
-    exclusive_unit = ("jobset.sigs.k8s.io/job-key", "Job")
-    owns_indirectly = True
-    has_kueue_integration = True
-    kueue_job_labels = "spec.replicatedJobs.*.template.metadata.labels"
 
     def claim_templates(self, root: Field, template: Field) -> Sequence[Field]:
         """The pods share the claims that they mount."""
@@ -109,16 +73,6 @@ class JobSet(ReplicatedJobs, frozen=True):
         *_UNCOUNTED_RESTARTS, *_EVICTION_FAILURES, _COORDINATOR,
     )  # fmt: skip
     snapshot_names: ClassVar[Words] = ("jobset.sigs.k8s.io/jobset-controller",)
-    runs_in_turns = True
-    has_complete_templates = True
-    has_eviction_terms = True
-    child_kind = "Job"
-    immutable: ClassVar[Words] = (
-        "replicatedJobs",
-        "volumeClaimPolicies",
-        "startupPolicy",
-        "successPolicy",
-    )
 
     def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
         """Jobs also run sweeps, so their pods belong together only if they show it."""
@@ -215,21 +169,3 @@ def _is_planned(pod: Pod) -> bool:
 def _devices(pod: Pod) -> set[str]:
     """Return the names of a pod's extended resources, which tell it from a helper beside it."""
     return {name for item in pod.spec.containers for name, _ in item.limits if "/" in name}
-
-
-JOB_SET: Final = JobSet(
-    group="jobset.x-k8s.io",
-    kind="JobSet",
-    versions=("v1alpha2",),
-    roles=(REPLICATED_JOBS,),
-    gang=GangRule(staged=ORDERED_JOBS, sequential=SEQUENTIAL_JOBS, has_pod_groups=False),
-    name_labels=("jobset.sigs.k8s.io/jobset-name",),
-    role_labels=("jobset.sigs.k8s.io/replicatedjob-name",),
-    idle_conditions=("Completed", "Failed"),
-    is_batch=True,
-    unsupported=(
-        When(_EXCLUSIVE_JOBS),
-        When(f"spec.replicatedJobs.*.template.{_EXCLUSIVE_JOBS}"),
-    ),
-)
-KINDS: Final = (JOB_SET,)

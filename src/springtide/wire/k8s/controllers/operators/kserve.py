@@ -1,16 +1,14 @@
 """KServe's InferenceService, whose components are merged with their runtime into pod templates."""
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from typing import Any, ClassVar, Final
 
 from springtide.base import quantity
 from springtide.wire.k8s.controllers.desired import Caveat, missing_runtime
-from springtide.wire.k8s.controllers.fields import Field, When, merge, nest
+from springtide.wire.k8s.controllers.fields import Field, merge, nest
 from springtide.wire.k8s.controllers.kind import (
-    REPLICAS,
     OperatorStatus,
     Phase,
-    RoleRule,
     Runtimes,
     Words,
     WorkloadKind,
@@ -43,7 +41,6 @@ _FINAL_PHRASES: Final = ("Initial scale was never achieved", "Unable to fetch im
 
 
 class InferenceService(WorkloadKind, frozen=True):
-    short_names: ClassVar[Words] = ("isvc",)
     snapshot_paths: ClassVar[Words] = (
         *FRAMEWORKS, *EXPLAINERS, _BACKEND, "model.modelFormat", "runtime", "protocolVersion",
         "protocolVersions", "disabled", "multiModel", "supportedModelFormats.autoSelect", "workerSpec",
@@ -52,12 +49,6 @@ class InferenceService(WorkloadKind, frozen=True):
     )  # fmt: skip
     snapshot_names: ClassVar[Words] = (*FRAMEWORKS, _CONTAINER, "mp", "ModelMesh", *_RAW_MODES)
     snapshot_phrases: ClassVar[Words] = _FINAL_PHRASES
-    is_service = True
-    owns_indirectly = True
-    rolls_each_role = True
-    rollout_remedy = (
-        "Set the component's deploymentStrategy to Recreate. On Knative, delete the old revision."
-    )
 
     def resolve(self, root: Field, runtimes: Runtimes, caveats: list[Caveat]) -> Field:
         """Return the service with `replicas` and a `template` for each component."""
@@ -82,18 +73,16 @@ class InferenceService(WorkloadKind, frozen=True):
                 pod = pod | {
                     "volumes": [*(field.value for field in spec.select("volumes.*")), *claims]
                 }
-            template = {"metadata": merge(root["metadata"].value, metadata), "spec": pod}
+            inherited = {key: root["metadata"][key].value for key in metadata}
+            template = {"metadata": merge(inherited, metadata), "spec": pod}
             components[name] = {"replicas": counts[name], "template": template}
-        return Field({"spec": components})
+        return Field({"metadata": root["metadata"].value, "spec": components})
 
     def role_of(self, labels: Mapping[str, str]) -> str:
         # Multi-node workers carry the predictor's component label.
         if labels.get("app", "").endswith("-worker"):
             return "worker"
         return super().role_of(labels)
-
-    def rolls_pods(self, root: Field) -> bool:
-        return True
 
     def status(self, root: Field, generation: int) -> OperatorStatus | None:
         """KServe copies `observedGeneration` from a child, which counts its own generations.
@@ -118,27 +107,6 @@ class InferenceService(WorkloadKind, frozen=True):
         if ready["status"].value == "True" and observed >= generation and _is_rolled_out(root):
             return condition_status(Phase.RUNNING, ready)
         return None
-
-
-KINDS: Final = (
-    InferenceService(
-        group="serving.kserve.io",
-        kind="InferenceService",
-        versions=("v1beta1",),
-        runtimes=("ServingRuntime", "ClusterServingRuntime"),
-        roles=tuple(
-            RoleRule(f"spec.{name}", name=name, counts=(REPLICAS,))
-            for name in ("predictor", "worker", "transformer", "explainer")
-        ),
-        name_labels=("serving.kserve.io/inferenceservice",),
-        role_labels=("component",),
-        idle=(When('metadata.annotations["serving.kserve.io/stop"]', ("true",)),),
-        idle_conditions=("Ready",),
-        operator="kserve-controller",
-        delegates=True,
-        unsupported=(When(_MODE, ("ModelMesh",)),),
-    ),
-)
 
 
 def _failure(root: Field, *, is_current: bool) -> OperatorStatus | None:
@@ -172,6 +140,11 @@ def _model_claims(component: Field) -> list[dict[str, Any]]:
     ]
     variables = component.select("containers.*.env.*")
     uris += [item["value"].text() for item in variables if item["name"].text() == "STORAGE_URI"]
+    return claim_volumes(uris)
+
+
+def claim_volumes(uris: Iterable[str]) -> list[dict[str, Any]]:
+    """Return a volume for each claim that these addresses of models name."""
     names = {
         uri.removeprefix(CLAIM_SCHEME).partition("/")[0]
         for uri in uris

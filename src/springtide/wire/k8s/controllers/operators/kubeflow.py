@@ -6,15 +6,12 @@ from typing import ClassVar, Final
 
 from springtide.model.pod import ALL_PEERS, Owner, Pod
 from springtide.wire.k8s.controllers.desired import Milestone, WorkloadRole
-from springtide.wire.k8s.controllers.fields import Field, When
+from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.kind import (
     ANY_ROLE,
-    REPLICAS,
     Cleanup,
-    GangRule,
     PeerGroup,
     Precondition,
-    RoleRule,
     Words,
     WorkloadKind,
     stated_minimum,
@@ -43,9 +40,6 @@ class CommonJob(WorkloadKind, frozen=True):
         "kubeflow.org/training-operator",
         "kubeflow.org/mpi-operator",
     )
-    index_label = "training.kubeflow.org/replica-index"
-    leading_roles: ClassVar[Words] = ("master", "chief", "launcher")
-    has_fixed_roles = True
 
     def queue(self, root: Field) -> str:
         return super().queue(root) or root["spec.runPolicy.schedulingPolicy.queue"].text()
@@ -68,12 +62,6 @@ class CommonJob(WorkloadKind, frozen=True):
 
 
 class KubeflowJob(CommonJob, frozen=True):
-    has_kueue_integration = True
-    kueue_priority_class = "spec.runPolicy.schedulingPolicy.priorityClass"
-    has_eviction_terms = True
-    is_saved_by_suspension = True
-    deadline = "spec.runPolicy.activeDeadlineSeconds"
-
     def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
         """The operator tells each pod how many there are, and the framework waits for all."""
         yield PeerGroup(pods)
@@ -135,9 +123,6 @@ class TfJob(KubeflowJob, frozen=True):
 
 
 class MpiJob(KubeflowJob, frozen=True):
-    child_kind = "Job"
-    named_children: ClassVar[Words] = ("Job",)
-
     def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
         """mpirun needs every host. Only the launcher's command shows that a job is elastic."""
         containers = root.select("spec.mpiReplicaSpecs.Launcher.template.spec.containers.*")
@@ -160,50 +145,3 @@ class MpiJob(KubeflowJob, frozen=True):
     def parent_name(self, child: Owner) -> str:
         name, _, role = child.name.rpartition("-")
         return name if role == "launcher" else ""
-
-
-def _training_job(
-    kind: str,
-    field: str,
-    rules: type[CommonJob] = KubeflowJob,
-    *,
-    group: str = "kubeflow.org",
-    versions: tuple[str, ...] = ("v1",),
-    more_name_labels: tuple[str, ...] = (),
-) -> WorkloadKind:
-    policy = "spec.runPolicy.schedulingPolicy"
-    return rules(
-        group=group,
-        kind=kind,
-        versions=versions,
-        roles=(RoleRule(f"spec.{field}.*", counts=(REPLICAS,)),),
-        gang=GangRule(
-            when=(When(policy),),
-            minimum=f"{policy}.minAvailable",
-            staged=(When("spec.launcherCreationPolicy", ("WaitForWorkersReady",)),),
-        ),
-        name_labels=("training.kubeflow.org/job-name", *more_name_labels),
-        role_labels=("training.kubeflow.org/replica-type", "training.kubeflow.org/job-role"),
-        inherited=("schedulerName",),
-        suspend="spec.runPolicy.suspend",
-        idle_conditions=("Succeeded", "Failed"),
-        operator="training-operator|mpi-operator" if group == "kubeflow.org" else "",
-        is_batch=True,
-    )
-
-
-KINDS: Final = (
-    _training_job(
-        "AscendJob",
-        "replicaSpecs",
-        CommonJob,
-        group="mindxdl.gitee.com",
-        more_name_labels=("job-name",),
-    ),
-    _training_job("PyTorchJob", "pytorchReplicaSpecs", PyTorchJob),
-    _training_job("TFJob", "tfReplicaSpecs", TfJob),
-    _training_job("MPIJob", "mpiReplicaSpecs", MpiJob, versions=("v2beta1", "v1")),
-    _training_job("XGBoostJob", "xgbReplicaSpecs"),
-    _training_job("PaddleJob", "paddleReplicaSpecs", PaddleJob),
-    _training_job("JAXJob", "jaxReplicaSpecs"),
-)

@@ -1,4 +1,4 @@
-"""KubeRay's RayCluster, and the RayJob and RayService that create one."""
+"""KubeRay's RayCluster, and the kinds that create one: RayJob, RayService and AIBrix's RayClusterFleet."""
 
 import re
 from collections import Counter
@@ -6,6 +6,7 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from math import inf
 from typing import Any, ClassVar, Final
 
+from springtide.base.labels import NAME_BYTES_MAX
 from springtide.model.pod import Owner, Pod
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers.desired import (
@@ -15,20 +16,16 @@ from springtide.wire.k8s.controllers.desired import (
     Milestone,
     WorkloadRole,
 )
-from springtide.wire.k8s.controllers.fields import Field, When, merge, nest
+from springtide.wire.k8s.controllers.fields import Field, merge, nest
 from springtide.wire.k8s.controllers.kind import (
     UNSEEN,
     ChildSpec,
     Cleanup,
-    Count,
     Ending,
-    EndRule,
-    GangRule,
     OperatorStatus,
     PeerGroup,
     Phase,
     Precondition,
-    RoleRule,
     Runtimes,
     Update,
     Words,
@@ -46,23 +43,14 @@ _AUTOSCALER_RESOURCES: Final = {"limits": {"cpu": "500m", "memory": "512Mi"}}
 _QUEUE: Final = 'metadata.labels["volcano.sh/queue-name"]'
 _MODE: Final = 'metadata.labels["volcano.sh/network-topology-mode"]'
 _TIER: Final = 'metadata.labels["volcano.sh/network-topology-highest-tier-allowed"]'
-_RAY_NODE: Final = ("ray.io/is-ray-node", "yes")
 _WAITER: Final = "wait-gcs-ready"
-_SUBMITTER_RESOURCES: Final = {
-    "requests": {"cpu": "500m", "memory": "200Mi"},
-    "limits": {"cpu": "1", "memory": "1Gi"},
-}
-_SUBMITTER: Final = RoleRule(
-    "spec",
-    name="submitter",
-    templates=("submitterPodTemplate",),
-    default_template={
-        "spec": {"containers": [{"name": "ray-job-submitter", "resources": _SUBMITTER_RESOURCES}]}
+_SUBMITTER: Final = {
+    "name": "ray-job-submitter",
+    "resources": {
+        "requests": {"cpu": "500m", "memory": "200Mi"},
+        "limits": {"cpu": "1", "memory": "1Gi"},
     },
-    only_if=When("submissionMode", (None, "K8sJobMode")),
-    joins_gang=False,
-    label_value="",
-)
+}
 _ACTIVE: Final = ("PENDING", "RUNNING")
 _DELETIONS: Final = ("DeleteCluster", "DeleteWorkers", "DeleteSelf")
 _OUTCOMES: Final = {"SUCCEEDED": "onSuccess", "FAILED": "onFailure"}
@@ -96,10 +84,6 @@ class RayKind(WorkloadKind, frozen=True):
     name_length_max: ClassVar[int]
 
     snapshot_names: ClassVar[Words] = ("ray.io/kuberay-operator",)
-    leading_roles: ClassVar[Words] = ("head",)
-    has_volcano_spec = True
-    has_kueue_integration = True
-    added_init_containers: ClassVar[Words] = (_WAITER,)
 
     def resolve(self, root: Field, runtimes: Runtimes, caveats: list[Caveat]) -> Field:
         """Complete the templates; with the autoscaler, a group's gang minimum is its `minReplicas`."""
@@ -113,7 +97,7 @@ class RayKind(WorkloadKind, frozen=True):
         ]
         sidecars, patch = [], {"workerGroupSpecs": [group.value for group in groups]}
         if root["spec.submissionMode"].value == "SidecarMode":
-            sidecars.append({"name": "ray-job-submitter", "resources": _SUBMITTER_RESOURCES})
+            sidecars.append(_SUBMITTER)
         if cluster["enableInTreeAutoscaling"].typed(bool, default=False):
             resources = (
                 cluster["autoscalerOptions.resources"].requirements() or _AUTOSCALER_RESOURCES
@@ -124,8 +108,8 @@ class RayKind(WorkloadKind, frozen=True):
                 | {"gangMinimum": group["minReplicas"].count(0) * group["numOfHosts"].count(1)}
                 for group in groups
             ]
-        containers = [field.value for field in head.select("template.spec.containers.*")]
-        patch |= nest("headGroupSpec.template.spec.containers", [*containers, *sidecars])
+        own = [field.value for field in head.select("template.spec.containers.*")]
+        patch |= nest("headGroupSpec.template.spec.containers", [*own, *sidecars])
         return Field(merge(root.value, nest(cluster.path, patch)))
 
     def peer_groups(self, root: Field, pods: Sequence[Pod]) -> Iterator[PeerGroup]:
@@ -185,12 +169,16 @@ class RayCluster(RayKind, frozen=True):
         _MODE,
         _TIER,
     )
-    has_run_conditions: ClassVar[Words] = ("RayClusterProvisioned",)
-    is_service = True
 
     def rolls_pods(self, root: Field) -> bool:
         """As `shouldRecreatePodsForUpgrade`."""
         return root["spec.upgradeStrategy.type"].text() == "Recreate"
+
+
+class RayClusterFleet(RayKind, frozen=True):
+    cluster_path = "spec.template.spec"
+    name_length_max = NAME_BYTES_MAX
+    snapshot_paths: ClassVar[Words] = RayCluster.snapshot_paths
 
 
 class ClusterOwner(RayKind, frozen=True):
@@ -214,14 +202,9 @@ class RayJob(ClusterOwner, frozen=True):
         "deletionStrategy.deletionRules.condition.ttlSeconds", "Retrying", "startTime",
         *_ACTIVE, *_DELETIONS, *_OUTCOMES, *_OUTCOMES.values(),
     )  # fmt: skip
-    child_kind = "Job"
-    named_children: ClassVar[Words] = (_CLUSTER, "Job")
-    cluster_kind = _CLUSTER
-    has_eviction_terms = True
-    is_saved_by_suspension = True
-    deadline = "spec.activeDeadlineSeconds"
 
     def resolve(self, root: Field, runtimes: Runtimes, caveats: list[Caveat]) -> Field:
+        root = Field(root.mapping() | nest("submitter.spec.containers", [_SUBMITTER]))
         if root["spec.clusterSelector"].mapping():
             # The job runs on a cluster that exists.
             spec = root["spec"].mapping() | {"rayClusterSpec": None}
@@ -376,18 +359,6 @@ class RayService(ClusterOwner, frozen=True):
         "activeServiceStatus", "pendingServiceStatus", "applicationStatuses", "lastUpdateTime",
         "UpgradeInProgress", "InitializingTimeout", *_APPLICATION_PHASES,
     )  # fmt: skip
-    snapshot_maps: ClassVar[Words] = ("applicationStatuses",)
-    is_service = True
-    # As `BuildPod`. The value says only whether the pod takes traffic now.
-    service_label = "ray.io/serve"
-    named_children: ClassVar[Words] = (_CLUSTER,)
-    revision_label = "ray.io/cluster"
-    updating_condition = "UpgradeInProgress"
-    rollout_problem = (
-        "cannot finish its upgrade: its new cluster needs the {room} of the old one, "
-        "which serves until the new one is ready"
-    )
-    rollout_remedy = "Make room for a second cluster, or delete and recreate the service."
 
     def ignored_change(self, update: Update, state: DesiredState) -> str:
         before = update.roles_of(update.key)
@@ -482,64 +453,3 @@ def _with_volcano_settings(root: Field) -> Field:
             {"highestTierAllowed": int(tier)} if tier else {}
         )
     return Field(merge(root.value, {"spec": spec}))
-
-
-def _row(
-    rules: type[RayKind],
-    *more: RoleRule,
-    end: EndRule | None = None,
-    starting: tuple[When, ...] = (),
-) -> WorkloadKind:
-    kind, cluster = rules.__name__, rules.cluster_path
-    replicas = Count("replicas", default=0, at_least="minReplicas", at_most="maxReplicas")
-    shared = (_RAY_NODE,) if kind == _CLUSTER else (_RAY_NODE, ("ray.io/cluster", ""))
-    workers = RoleRule(
-        f"{cluster}.workerGroupSpecs.*",
-        name_path="groupName",
-        counts=(replicas, Count("numOfHosts")),
-        unless=When("suspend"),
-        gang_minimum="gangMinimum",  # Set by `resolve`.
-        added_labels=(("ray.io/node-type", "worker"), *shared),
-        own_labels=(
-            ("ray.io/worker-group-replica-index", "{child}"),
-            (_REPLICA_NAME, "{name}-{role}-{child}"),
-            ("ray.io/replica-host-index", "{pod}"),
-        ),
-    )
-    head = RoleRule(
-        f"{cluster}.headGroupSpec",
-        name="head",
-        label_value=_HEAD_GROUP,
-        added_labels=(("ray.io/node-type", "head"), *shared),
-    )
-    labels = ("ray.io/gang-scheduling-enabled", "ray.io/scheduler-name", "volcano.sh/queue-name")
-    return rules(
-        group="ray.io",
-        kind=kind,
-        versions=("v1", "v1alpha1"),
-        roles=(head, workers, *more),
-        gang=GangRule(when=tuple(When(f'metadata.labels["{label}"]') for label in labels)),
-        name_labels=("ray.io/cluster",) if kind == _CLUSTER else (),
-        role_labels=("ray.io/group",),
-        end=end,
-        starting=starting,
-        operator="kuberay-operator",
-        delegates=kind != _CLUSTER,
-    )
-
-
-KINDS: Final = (
-    _row(RayCluster),
-    _row(
-        RayJob,
-        _SUBMITTER,
-        end=EndRule(
-            path="status.jobDeploymentStatus",
-            succeeded=("Complete",),
-            failed=("Failed", "ValidationFailed"),
-            time_path="status.endTime",
-        ),
-        starting=(When("status.jobDeploymentStatus", ("Initializing",)),),
-    ),
-    _row(RayService),
-)

@@ -5,18 +5,14 @@ from typing import Any, ClassVar, Final
 
 from springtide.model.pod import ALL_PEERS, Pod
 from springtide.wire.k8s.controllers.desired import Caveat, missing_runtime
-from springtide.wire.k8s.controllers.fields import Field, When, merge, nest
+from springtide.wire.k8s.controllers.fields import Field, merge, nest
 from springtide.wire.k8s.controllers.kind import (
-    GangRule,
     PeerGroup,
     Runtimes,
     Words,
     stated_minimum,
 )
 from springtide.wire.k8s.controllers.operators.jobset import (
-    ORDERED_JOBS,
-    REPLICATED_JOBS,
-    SEQUENTIAL_JOBS,
     ReplicatedJobs,
 )
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
@@ -35,9 +31,6 @@ class TrainJob(ReplicatedJobs, frozen=True):
         "podTemplateOverrides", "targetJobs", _QUEUE, "podGroupPolicy.volcano.networkTopology",
     )  # fmt: skip
     snapshot_names: ClassVar[Words] = (_NODE, "trainer", "trainer.kubeflow.org/trainjob-controller")
-    has_volcano_spec = True
-    borrows_labels = True
-    immutable: ClassVar[Words] = ("trainer", "runtimeRef", "initializer")
 
     @property
     def can_end(self) -> bool:
@@ -80,25 +73,6 @@ class TrainJob(ReplicatedJobs, frozen=True):
             resolved["queue"] = spec[_QUEUE].text() or runtime[f"template.metadata.{_QUEUE}"].text()
             resolved["networkTopology"] = volcano["networkTopology"].value
         return Field(merge(root.value, {"spec": resolved}))
-
-
-KINDS: Final = (
-    TrainJob(
-        group="trainer.kubeflow.org",
-        kind="TrainJob",
-        versions=("v1alpha1",),
-        runtimes=("TrainingRuntime", "ClusterTrainingRuntime"),
-        roles=(REPLICATED_JOBS,),
-        gang=GangRule(
-            when=(When("spec.podGroupPolicy"),), staged=ORDERED_JOBS, sequential=SEQUENTIAL_JOBS
-        ),
-        name_labels=("jobset.sigs.k8s.io/jobset-name",),
-        role_labels=("jobset.sigs.k8s.io/replicatedjob-name",),
-        idle_conditions=("Complete", "Failed"),
-        operator="trainer-controller",
-        delegates=True,
-    ),
-)
 
 
 def _apply_trainer(job: Field, trainer: Field, policy: Field) -> Any:

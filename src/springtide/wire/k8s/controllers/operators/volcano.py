@@ -5,15 +5,11 @@ from typing import ClassVar, Final
 
 from springtide.model.pod import Pod
 from springtide.wire.k8s.controllers.desired import Milestone, WorkloadRole
-from springtide.wire.k8s.controllers.fields import Field, When
+from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.kind import (
     ANY_ROLE,
-    Count,
-    EndRule,
-    GangRule,
     PeerGroup,
     Precondition,
-    RoleRule,
     Words,
     WorkloadKind,
 )
@@ -28,12 +24,6 @@ _EVICTION_EVENTS: Final = {
 
 
 class VolcanoJob(WorkloadKind, frozen=True):
-    short_names: ClassVar[Words] = ("vcjob", "vj")
-    controller_name = "Volcano's job controller"
-    has_volcano_spec = True
-    index_label = "volcano.sh/task-index"
-    numbers_pod_names = True
-    has_eviction_terms = True
     snapshot_paths: ClassVar[Words] = (
         "policies.events", "event", "action", "maxRetry", "retryCount", "*",
         *_EVICTION_EVENTS, *_ENDING_ACTIONS, *_RESTARTS,
@@ -83,35 +73,3 @@ def _action(policies: Sequence[Field], event: str) -> str:
         if event in events or "*" in events:
             return policy["action"].text()
     return ""
-
-
-KINDS: Final = (
-    VolcanoJob(
-        group="batch.volcano.sh",
-        kind="Job",
-        versions=("v1alpha1",),
-        roles=(
-            RoleRule(
-                "spec.tasks.*",
-                name_path="name",
-                counts=(Count("replicas", default=0),),
-                gang_minimum="minAvailable",
-                depends_on="dependsOn.name",
-            ),
-        ),
-        gang=GangRule(when=(When("spec"),), minimum="spec.minAvailable"),
-        name_labels=("volcano.sh/job-name",),
-        role_labels=("volcano.sh/task-spec",),
-        inherited=("schedulerName", "priorityClassName"),
-        scheduler="volcano",
-        operator="volcano-controllers?",
-        end=EndRule(
-            path="status.state.phase",
-            succeeded=("Completed",),
-            failed=("Failed", "Aborted", "Terminated"),
-            time_path="status.state.lastTransitionTime",
-        ),
-        idle=(When("status.state.phase", ("Completing", "Aborting", "Terminating")),),
-        is_batch=True,
-    ),
-)

@@ -1,0 +1,829 @@
+# The custom kinds of workload. `kind.py` explains the fields of a row, and `patterns.py` the words
+# that start with `$`. A kind comes after those that it creates.
+#
+# Springtide reads table.json, which loads faster. Run `make chart` to write it from this file.
+
+- group: batch.volcano.sh
+  kind: Job
+  versions: [v1alpha1]
+  source: Volcano 1.15.1
+  rules: volcano.VolcanoJob
+  short_names: [vcjob, vj]
+  roles:
+    - path: spec.tasks.*
+      name_path: name
+      counts: [{path: replicas, default: 0}]
+      gang_minimum: minAvailable
+      depends_on: dependsOn.name
+  gang: {when: [path: spec], minimum: spec.minAvailable}
+  inherited: [schedulerName, priorityClassName]
+  scheduler: volcano
+  has_volcano_spec: true
+  name_labels: [volcano.sh/job-name]
+  role_labels: [volcano.sh/task-spec]
+  index_label: volcano.sh/task-index
+  numbers_pod_names: true
+  operator: volcano-controllers?
+  controller_name: Volcano's job controller
+  is_batch: true
+  end:
+    path: status.state.phase
+    succeeded: [Completed]
+    failed: [Failed, Aborted, Terminated]
+    time_path: status.state.lastTransitionTime
+  idle: [{path: status.state.phase, values: [Completing, Aborting, Terminating]}]
+  has_eviction_terms: true
+
+- &common-job
+  group: mindxdl.gitee.com
+  kind: AscendJob
+  source: MindCluster 22bb3d98
+  rules: kubeflow.CommonJob
+  roles: [{path: spec.replicaSpecs.*, counts: &replicas [path: replicas]}]
+  gang:
+    when: [path: spec.runPolicy.schedulingPolicy]
+    minimum: spec.runPolicy.schedulingPolicy.minAvailable
+    staged: [{path: spec.launcherCreationPolicy, values: [WaitForWorkersReady]}]
+  inherited: [schedulerName]
+  name_labels: [training.kubeflow.org/job-name, job-name]
+  role_labels: [training.kubeflow.org/replica-type, training.kubeflow.org/job-role]
+  index_label: training.kubeflow.org/replica-index
+  leading_roles: [master, chief, launcher]
+  has_fixed_roles: true
+  is_batch: true
+  suspend: spec.runPolicy.suspend
+  idle_conditions: [Succeeded, Failed]
+
+- &kubeflow-job
+  <<: *common-job
+  group: kubeflow.org
+  kind: PyTorchJob
+  source: Training Operator 1.9
+  rules: kubeflow.PyTorchJob
+  roles: [{path: spec.pytorchReplicaSpecs.*, counts: *replicas}]
+  name_labels: [training.kubeflow.org/job-name]
+  operator: training-operator|mpi-operator
+  has_kueue_integration: true
+  kueue_priority_class: spec.runPolicy.schedulingPolicy.priorityClass
+  has_eviction_terms: true
+  is_saved_by_suspension: true
+  deadline: spec.runPolicy.activeDeadlineSeconds
+
+- <<: *kubeflow-job
+  kind: TFJob
+  rules: kubeflow.TfJob
+  roles: [{path: spec.tfReplicaSpecs.*, counts: *replicas}]
+
+- <<: *kubeflow-job
+  kind: MPIJob
+  versions: [v2beta1, v1]
+  source: MPI Operator 0.8
+  rules: kubeflow.MpiJob
+  roles: [{path: spec.mpiReplicaSpecs.*, counts: *replicas}]
+  child_kind: Job
+  named_children: [Job]
+
+- <<: *kubeflow-job
+  kind: XGBoostJob
+  rules: kubeflow.KubeflowJob
+  roles: [{path: spec.xgbReplicaSpecs.*, counts: *replicas}]
+
+- <<: *kubeflow-job
+  kind: PaddleJob
+  rules: kubeflow.PaddleJob
+  roles: [{path: spec.paddleReplicaSpecs.*, counts: *replicas}]
+
+- <<: *kubeflow-job
+  kind: JAXJob
+  rules: kubeflow.KubeflowJob
+  roles: [{path: spec.jaxReplicaSpecs.*, counts: *replicas}]
+
+- <<: &replicated-jobs
+    roles:
+      - path: spec.replicatedJobs.*
+        name_path: name
+        pod: $(template.spec.template)
+        counts:
+          - path: replicas
+          - {path: template.spec.parallelism, at_most: template.spec.completions, has_waves: true}
+        added_labels: [[jobset.sigs.k8s.io/job-key, ""]]
+        own_labels:
+          - [jobset.sigs.k8s.io/job-key, &job "{name}-{role}-{child}"]
+          - [job-name, *job]
+          - [batch.kubernetes.io/job-name, *job]
+          - [controller-uid, *job]
+          - [batch.kubernetes.io/controller-uid, *job]
+          - [jobset.sigs.k8s.io/job-index, "{child}"]
+          - [batch.kubernetes.io/job-completion-index, "{pod}"]
+        claim_suffix: "{name}"
+    name_labels: [jobset.sigs.k8s.io/jobset-name]
+    role_labels: [jobset.sigs.k8s.io/replicatedjob-name]
+    owns_indirectly: true
+    restarts_together: true
+    exclusive_unit: [jobset.sigs.k8s.io/job-key, Job]
+    has_kueue_integration: true
+    kueue_job_labels: spec.replicatedJobs.*.template.metadata.labels
+  group: jobset.x-k8s.io
+  kind: JobSet
+  versions: [v1alpha2]
+  source: JobSet 0.12.0
+  rules: jobset.JobSet
+  gang:
+    <<: &ordered-jobs
+      staged:
+        - path: spec.replicatedJobs.*.dependsOn
+        - {path: spec.startupPolicy.startupPolicyOrder, values: [InOrder]}
+      sequential: [{path: spec.replicatedJobs.*.dependsOn.*.status, values: [Complete]}]
+    has_pod_groups: false
+  has_complete_templates: true
+  child_kind: Job
+  is_batch: true
+  runs_in_turns: true
+  idle_conditions: [Completed, Failed]
+  immutable: [replicatedJobs, volumeClaimPolicies, startupPolicy, successPolicy]
+  has_eviction_terms: true
+  unsupported:
+    - path: metadata.annotations["alpha.jobset.sigs.k8s.io/exclusive-topology"]
+    - path: spec.replicatedJobs.*.template.metadata.annotations["alpha.jobset.sigs.k8s.io/exclusive-topology"]
+
+- <<: *replicated-jobs
+  group: trainer.kubeflow.org
+  kind: TrainJob
+  versions: [v1alpha1]
+  source: Kubeflow Trainer 2.4.0
+  rules: trainer.TrainJob
+  runtimes: [TrainingRuntime, ClusterTrainingRuntime]
+  gang: {<<: *ordered-jobs, when: [path: spec.podGroupPolicy]}
+  has_volcano_spec: true
+  borrows_labels: true
+  delegates: true
+  operator: trainer-controller
+  idle_conditions: [Complete, Failed]
+  immutable: [trainer, runtimeRef, initializer]
+
+- group: leaderworkerset.x-k8s.io
+  kind: LeaderWorkerSet
+  source: LeaderWorkerSet 0.10.0
+  rules: leader_worker_set.LeaderWorkerSet
+  short_names: [lws]
+  roles:
+    - &leaders
+      path: spec
+      name: leader
+      label_value: "0"
+      pod: $(leaderWorkerTemplate.leaderTemplate|$(leaderWorkerTemplate.workerTemplate))
+      counts: *replicas
+      added_labels: [[leaderworkerset.sigs.k8s.io/group-key, ""]]
+      own_labels:
+        - &group-index [leaderworkerset.sigs.k8s.io/group-index, "{child}"]
+        - &group-key [leaderworkerset.sigs.k8s.io/group-key, "{name}-{child}"]
+      claims: $(leaderWorkerTemplate.volumeClaimTemplates)
+      claim_suffix: "{name}-{child}"
+    - <<: *leaders
+      name: worker
+      label_value: ""
+      pod: $(leaderWorkerTemplate.workerTemplate)
+      counts: [path: replicas, {path: leaderWorkerTemplate.size, minus: 1}]
+      own_labels: [*group-index, *group-key, [&worker-index leaderworkerset.sigs.k8s.io/worker-index, "{rank}"]]
+      claim_suffix: "{name}-{child}-{rank}"
+  gang:
+    replicas: spec.replicas
+    replica_label: leaderworkerset.sigs.k8s.io/group-index
+    staged:
+      - {path: spec.startupPolicy, values: [LeaderReady]}
+      - &exclusive-groups {path: 'metadata.annotations["leaderworkerset.sigs.k8s.io/exclusive-topology"]'}
+  has_complete_templates: true
+  name_labels: [leaderworkerset.sigs.k8s.io/name]
+  role_labels: [*worker-index]
+  index_label: *worker-index
+  leading_roles: [leader]
+  restarts_together: true
+  group_size_annotation: leaderworkerset.sigs.k8s.io/size
+  exclusive_unit: [leaderworkerset.sigs.k8s.io/group-key, group]
+  owns_indirectly: true
+  child_kind: StatefulSet
+  operator: lws-controller
+  is_service: true
+  is_scalable: true
+  immutable: [leaderWorkerTemplate.volumeClaimTemplates, leaderWorkerTemplate.subGroupPolicy.subGroupSize]
+  revision_label: leaderworkerset.sigs.k8s.io/template-revision-hash
+  updating_condition: UpdateInProgress
+  reports_generation: true
+  rollout_remedy: >-
+    Raise maxUnavailable in its rolloutStrategy.
+    Groups that the update adds must start first, so raise replicas only afterwards.
+  has_kueue_integration: true
+  is_queued_by_group: true
+  unsupported:
+    - *exclusive-groups
+    - path: metadata.annotations["leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology"]
+
+- <<: &ray
+    group: ray.io
+    versions: [v1, v1alpha1]
+    source: KubeRay 1.8.0
+    gang:
+      when:
+        - path: metadata.labels["ray.io/gang-scheduling-enabled"]
+        - path: metadata.labels["ray.io/scheduler-name"]
+        - path: metadata.labels["volcano.sh/queue-name"]
+    has_volcano_spec: true
+    role_labels: [ray.io/group]
+    leading_roles: [head]
+    operator: kuberay-operator
+    has_kueue_integration: true
+    added_init_containers: [wait-gcs-ready]
+  kind: RayCluster
+  rules: kuberay.RayCluster
+  roles:
+    - &head
+      path: spec.headGroupSpec
+      name: head
+      label_value: headgroup
+      added_labels: [&head-type [ray.io/node-type, head], &ray-node [ray.io/is-ray-node, "yes"]]
+    - &ray-workers
+      path: spec.workerGroupSpecs.*
+      name_path: groupName
+      counts:
+        - &ray-replicas {path: replicas, default: 0, at_least: minReplicas, at_most: maxReplicas}
+        - path: numOfHosts
+      unless: {path: suspend}
+      gang_minimum: gangMinimum  # Set by the rules.
+      added_labels: [&worker-type [ray.io/node-type, worker], *ray-node]
+      own_labels:
+        - [ray.io/worker-group-replica-index, "{child}"]
+        - [ray.io/worker-group-replica-name, "{name}-{role}-{child}"]
+        - [ray.io/replica-host-index, "{pod}"]
+  name_labels: [ray.io/cluster]
+  is_service: true
+  has_run_conditions: [RayClusterProvisioned]
+
+- <<: *ray
+  kind: RayJob
+  rules: kuberay.RayJob
+  roles:
+    - &child-head
+      <<: *head
+      path: spec.rayClusterSpec.headGroupSpec
+      added_labels: [*head-type, *ray-node, [ray.io/cluster, ""]]
+    - &child-workers
+      <<: *ray-workers
+      path: spec.rayClusterSpec.workerGroupSpecs.*
+      added_labels: [*worker-type, *ray-node, [ray.io/cluster, ""]]
+    - path: spec
+      name: submitter
+      label_value: ""
+      only_if: {path: submissionMode, values: [null, K8sJobMode]}
+      pod: $(submitterPodTemplate|$($.submitter))  # The default is set by the rules.
+      joins_gang: false
+  delegates: true
+  child_kind: Job
+  named_children: [RayCluster, Job]
+  cluster_kind: RayCluster
+  starting: [{path: status.jobDeploymentStatus, values: [Initializing]}]
+  end:
+    path: status.jobDeploymentStatus
+    succeeded: [Complete]
+    failed: [Failed, ValidationFailed]
+    time_path: status.endTime
+  has_eviction_terms: true
+  is_saved_by_suspension: true
+  deadline: spec.activeDeadlineSeconds
+
+- <<: *ray
+  kind: RayService
+  rules: kuberay.RayService
+  roles:
+    - {<<: *child-head, path: spec.rayClusterConfig.headGroupSpec}
+    - {<<: *child-workers, path: spec.rayClusterConfig.workerGroupSpecs.*}
+  delegates: true
+  named_children: [RayCluster]
+  is_service: true
+  # As `BuildPod`. The value says only whether the pod takes traffic now.
+  service_label: ray.io/serve
+  revision_label: ray.io/cluster
+  updating_condition: UpgradeInProgress
+  rollout_problem: >-
+    cannot finish its upgrade: its new cluster needs the {room} of the old one,
+    which serves until the new one is ready
+  rollout_remedy: Make room for a second cluster, or delete and recreate the service.
+  name_maps: [applicationStatuses]
+
+- group: serving.kserve.io
+  kind: InferenceService
+  versions: [v1beta1]
+  source: KServe 0.21.0
+  rules: kserve.InferenceService
+  short_names: [isvc]
+  runtimes: [ServingRuntime, ClusterServingRuntime]
+  roles:
+    - {path: spec.predictor, name: predictor, counts: *replicas}
+    - {path: spec.worker, name: worker, counts: *replicas}
+    - {path: spec.transformer, name: transformer, counts: *replicas}
+    - {path: spec.explainer, name: explainer, counts: *replicas}
+  name_labels: [serving.kserve.io/inferenceservice]
+  role_labels: [component]
+  owns_indirectly: true
+  delegates: true
+  operator: kserve-controller
+  is_service: true
+  idle: &stopped [{path: 'metadata.annotations["serving.kserve.io/stop"]', values: ["true"]}]
+  idle_conditions: [Ready]
+  rolls_each_role: true
+  rollout_remedy: Set the component's deploymentStrategy to Recreate. On Knative, delete the old revision.
+  unsupported: [{path: 'metadata.annotations["serving.kserve.io/deploymentMode"]', values: [ModelMesh]}]
+
+- # The operator of each such service creates children at once, which then show what it lacks.
+  <<: &service
+    listing: report
+    is_service: true
+    delegates: true
+    owns_indirectly: true
+  group: serving.kserve.io
+  kind: LLMInferenceService
+  versions: &llm-versions [v1alpha2, v1alpha1]
+  source: KServe 0.21.0
+  rules: kserve_llm.LlmInferenceService
+  short_names: [llmisvc]
+  runtimes: [LLMInferenceServiceConfig]
+  runtime_versions: *llm-versions
+  runtime_namespace: kserve
+  roles:
+    - &llm-single
+      path: spec
+      name: main
+      label_value: llminferenceservice-workload
+      unless: {path: worker}
+      pod:
+        metadata: &queued-metadata
+          $merge:
+            - labels: {$copy: &queue-labels [kueue.x-k8s.io/queue-name, kai.scheduler/queue], from: $.metadata.labels}
+            - $copy: [labels, annotations]
+        spec: {$merge: [$($.storage), $(template)]}  # The rules set `storage`.
+      counts: [&llm-replicas {path: replicas, default: {path: scaling.minReplicas}}]
+    - &llm-leaders
+      <<: *llm-single
+      name: leader
+      label_value: llminferenceservice-workload-leader
+      unless: null
+      only_if: {path: worker}
+    - &llm-workers
+      <<: *llm-leaders
+      name: worker
+      label_value: llminferenceservice-workload-worker
+      pod: {metadata: *queued-metadata, spec: {$merge: [$($.storage), $(worker)]}}
+      counts:
+        - *llm-replicas
+        # As `GetSize`.
+        - {path: parallelism.data, divisor: parallelism.dataLocal, default: {path: parallelism.pipeline}, minus: 1}
+    - {<<: *llm-single, path: spec.prefill, name: prefill, label_value: llminferenceservice-workload-prefill}
+    - <<: *llm-leaders
+      path: spec.prefill
+      name: prefill-leader
+      label_value: llminferenceservice-workload-leader-prefill
+    - <<: *llm-workers
+      path: spec.prefill
+      name: prefill-worker
+      label_value: llminferenceservice-workload-worker-prefill
+    - path: spec.router.scheduler
+      name: router
+      label_value: llminferenceservice-router-scheduler
+      unless: {path: pool.ref}
+      pod: {spec: $(template)}
+      counts: *replicas
+    - {path: spec.router.scheduler.tokenizer, name: tokenizer, pod: {spec: $(template)}}
+  name_labels: [app.kubernetes.io/name]
+  mark: [app.kubernetes.io/part-of, llminferenceservice]
+  role_labels: [app.kubernetes.io/component]
+  other_labels: [llm-d.ai/, kserve.io/, leaderworkerset.]
+  operator: llmisvc-controller
+  idle: *stopped
+  ready_condition: Ready
+  rolls_each_role: true
+  gaps:
+    - path: metadata.annotations["serving.kserve.io/exp-dra-device-class"]
+      message: &own-claims the device claims that its operator creates are not modelled.
+
+- &nim
+  <<: *service
+  group: apps.nvidia.com
+  kind: NIMService
+  versions: [v1alpha1]
+  source: NIM Operator 3.1.4
+  rules: nim.Nim
+  runtimes: [NIMCache]
+  roles:
+    # The rules set `replicas` and `store`.
+    - &nim-server
+      path: ""
+      name_path: metadata.name
+      pod:
+        metadata: {$copy: [labels, annotations], from: spec}
+        spec:
+          $merge:
+            - {$copy: [nodeSelector, tolerations, schedulerName, priorityClassName, runtimeClassName], from: spec}
+            # The operator leaves the affinity out of a LeaderWorkerSet.
+            - {$if: spec.multiNode, in: [null], then: {affinity: $(spec.affinity)}}
+            - containers:
+                - name: nim
+                  resources:
+                    $merge:
+                      - $if: spec.inferencePlatform
+                        in: [kserve]
+                        then: {requests: &kserve-default {cpu: "1", memory: 2Gi}, limits: *kserve-default}
+                      - {$copy: [requests, limits], from: spec.resources}
+              volumes: {$if: store.name, then: [{name: store, persistentVolumeClaim: {claimName: $(store.name)}}]}
+              resourceClaims:
+                $each: spec.draResources.*
+                item:
+                  name: $(resourceClaimName|$(resourceClaimTemplateName))
+                  resourceClaimName: $(resourceClaimName)
+                  resourceClaimTemplateName: $(resourceClaimTemplateName)
+      counts: [path: replicas, path: spec.multiNode.parallelism.pipeline]
+      claims:
+        $if: store.create
+        then:
+          - metadata: {name: $(store.name)}
+            spec:
+              storageClassName: $(store.storageClass)
+              accessModes: [$(store.volumeAccessMode)]
+              resources: {requests: {storage: $(store.size)}}
+    - &nim-router
+      path: ""
+      name_path: metadata.name
+      suffix: -epp
+      only_if: {path: spec.expose.router.eppConfig}
+      pod: {spec: {containers: [name: epp]}}
+  name_labels: [app.kubernetes.io/instance]
+  mark: [app.kubernetes.io/part-of, nim-service]
+  role_labels: [app]
+  other_labels: [app.kubernetes.io/]
+  operator: nim-operator
+  is_scalable: true
+  ready_condition: Ready
+  rolls_each_role: true
+  gaps:
+    - {path: spec.draResources.*.claimCreationSpec, message: *own-claims}
+    - {path: spec.multiNode.computeDomain, message: *own-claims}
+
+- <<: *nim
+  kind: NIMPipeline
+  roles:
+    - {<<: *nim-server, path: spec.services.*, name_path: name}
+    - {<<: *nim-router, path: spec.services.*, name_path: name}
+  name_labels: []
+  owns_indirectly: false
+  is_scalable: false
+  ready_condition: ""
+  gaps:
+    - {path: spec.services.*.spec.draResources.*.claimCreationSpec, message: *own-claims}
+    - {path: spec.services.*.spec.multiNode.computeDomain, message: *own-claims}
+
+- <<: *service
+  group: orchestration.aibrix.ai
+  kind: StormService
+  versions: [v1alpha1]
+  source: AIBrix 0.8.0
+  roles:
+    - path: spec.template.spec.roles.*
+      name_path: name
+      pod:
+        $merge:
+          - $if: $.metadata.annotations["model.aibrix.ai/sidecar-injection"]
+            then:
+              spec:
+                containers:
+                  - name: aibrix-runtime
+                    resources: {requests: {cpu: 100m, memory: 256Mi}, limits: {cpu: 500m, memory: 512Mi}}
+          - $(template)
+      counts: [path: $.spec.replicas, {path: replicas, default: 0}, path: podGroupSize]
+  name_labels: [storm-service-name]
+  role_labels: [role-name]
+  other_labels: [roleset-name, role-template-hash, stormservice.]
+  pod_owners: [RoleSet, PodSet]
+  operator: aibrix-controller
+  is_scalable: true
+  ready_condition: Ready
+  unsupported:
+    - {path: spec.template.spec.topologyPolicy.mode, values: [Required]}
+    - path: spec.template.spec.schedulingStrategy
+    - path: spec.template.spec.roles.*.schedulingStrategy
+
+- <<: *service
+  group: orchestration.aibrix.ai
+  kind: RayClusterFleet
+  versions: [v1alpha1]
+  source: AIBrix 0.8.0
+  rules: kuberay.RayClusterFleet
+  roles:
+    - {<<: *child-head, path: spec.template.spec.headGroupSpec, counts: [path: $.spec.replicas]}
+    - <<: *child-workers
+      path: spec.template.spec.workerGroupSpecs.*
+      counts: [path: $.spec.replicas, *ray-replicas, path: numOfHosts]
+  name_labels: [&fleet-name orchestration.aibrix.ai/raycluster-fleet-name]
+  role_labels: [ray.io/group]
+  service_label: *fleet-name
+  operator: aibrix-controller
+  is_scalable: true
+  unsupported: [path: 'spec.template.metadata.labels["ray.io/scheduler-name"]']
+
+- <<: *service
+  group: production-stack.vllm.ai
+  kind: VLLMRuntime
+  versions: [v1alpha1]
+  source: vLLM Production Stack 0.1.14
+  roles:
+    - path: spec.deploymentConfig
+      name_path: $.metadata.name
+      pod:
+        metadata: {labels: $($.metadata.labels), annotations: $(podAnnotations)}
+        spec:
+          runtimeClassName: $(runtimeClass|nvidia)
+          tolerations: $(toleration)
+          affinity:
+            nodeAffinity:
+              requiredDuringSchedulingIgnoredDuringExecution: {nodeSelectorTerms: $(nodeSelectorTerms)}
+          containers:
+            - name: vllm
+              resources:
+                limits:
+                  cpu: $(resources.cpu)
+                  memory: $(resources.memory)
+                  $(resources.gpuType|nvidia.com/gpu): $(resources.gpu)
+            - $if: sidecarConfig.enabled
+              then:
+                name: sidecar
+                resources:
+                  limits:
+                    cpu: $(sidecarConfig.resources.cpu|500m)
+                    memory: $(sidecarConfig.resources.memory|128Mi)
+                    $(sidecarConfig.resources.gpuType|nvidia.com/gpu): $(sidecarConfig.resources.gpu)
+          volumes:
+            $if: $.spec.storageConfig.enabled
+            then: [{name: store, persistentVolumeClaim: {claimName: $($.metadata.name)}}]
+      counts: *replicas
+      claims:
+        $if: $.spec.storageConfig.enabled
+        then:
+          - metadata: {name: $($.metadata.name)}
+            spec:
+              storageClassName: $($.spec.storageConfig.storageClassName)
+              accessModes: [$($.spec.storageConfig.accessMode|ReadWriteMany)]
+              resources: {requests: {storage: $($.spec.storageConfig.size|10Gi)}}
+  name_labels: [app]
+  borrows_labels: true
+  operator: production-stack
+  rolls_each_role: true
+
+- <<: *service
+  group: disaggregatedset.x-k8s.io
+  kind: DisaggregatedSet
+  source: LeaderWorkerSet 1.1.0
+  roles:
+    - &set-leaders
+      path: spec.roles.*
+      name_path: name
+      pod:
+        $merge:
+          - &set-queue {metadata: {labels: {$copy: *queue-labels, from: metadata.labels}}}
+          - $(spec.leaderWorkerTemplate.leaderTemplate|$(spec.leaderWorkerTemplate.workerTemplate))
+      counts: [path: $.spec.slices, &set-replicas {path: spec.replicas, parts: subRoles.*}]
+      claims: $(spec.leaderWorkerTemplate.volumeClaimTemplates)
+      claim_suffix: "{name}-{role}-{child}-{pod}"
+    - <<: *set-leaders
+      suffix: -worker
+      pod: {$merge: [*set-queue, $(spec.leaderWorkerTemplate.workerTemplate)]}
+      counts: [path: $.spec.slices, *set-replicas, {path: spec.leaderWorkerTemplate.size, minus: 1}]
+  name_labels: [disaggregatedset.x-k8s.io/name]
+  role_labels: [disaggregatedset.x-k8s.io/role]
+  rank_labels: [*worker-index]
+  other_labels: [disaggregatedset., leaderworkerset.]
+  operator: lws-controller
+  ready_condition: Available
+  unsupported:
+    - {path: spec.placementPolicy.type, values: [ExclusiveSlice, ExclusiveTopology]}
+    - path: spec.roles.*.metadata.annotations["leaderworkerset.sigs.k8s.io/exclusive-topology"]
+    - path: spec.roles.*.metadata.annotations["leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology"]
+
+- <<: *service
+  group: grove.io
+  kind: PodCliqueSet
+  versions: [v1beta1, v1alpha1]
+  source: Grove 0.2.2-beta1
+  rules: grove.PodCliqueSet
+  short_names: [pcs]
+  roles:
+    - path: spec.template.cliques.*
+      name_path: name
+      pod: {metadata: *queued-metadata, spec: $(spec.podSpec)}
+      counts:
+        - {path: $.spec.replicas, default: 0}
+        - {path: group.replicas, at_least: group.scaleConfig.minReplicas}  # The rules set `group`.
+        - {path: spec.replicas, at_least: spec.autoScalingConfig.minReplicas}
+  name_labels: [app.kubernetes.io/part-of]
+  mark: [app.kubernetes.io/managed-by, grove-operator]
+  other_labels: [grove.io/, app.kubernetes.io/]
+  pod_owners: [PodClique]
+  operator: grove-operator
+  is_scalable: true
+  unsupported:
+    - path: spec.template.topologyConstraint.pack.required
+    - path: spec.template.topologyConstraint.packDomain
+    - path: spec.template.podCliqueScalingGroups.*.topologyConstraint.pack.required
+    - path: spec.template.podCliqueScalingGroups.*.topologyConstraint.packDomain
+    - path: spec.template.cliques.*.topologyConstraint.pack.required
+    - path: spec.template.cliques.*.topologyConstraint.packDomain
+  gaps:
+    - {path: spec.template.resourceSharing, message: *own-claims}
+    - {path: spec.template.podCliqueScalingGroups.*.resourceSharing, message: *own-claims}
+    - {path: spec.template.cliques.*.resourceSharing, message: *own-claims}
+
+- <<: *service
+  group: nvidia.com
+  kind: DynamoGraphDeployment
+  versions: [v1beta1, v1alpha1]
+  source: Dynamo 1.8.0
+  short_names: [dgd]
+  # A replica of a component has a first pod, and workers if it spans nodes. v1beta1 has a list of
+  # `components`, and v1alpha1 a map of `services`.
+  roles:
+    - &component
+      path: spec.components.*
+      name_path: name
+      pod:
+        $merge:
+          - &dynamo-defaults
+            $merge:
+              - metadata: {$copy: [labels, annotations], from: $.spec}
+              - metadata:
+                  labels:
+                    nvidia.com/dynamo-component-type: $(type|$(componentType))
+                    nvidia.com/dynamo-sub-component-type: $(subComponentType)
+                spec: {containers: [name: main]}
+              - $if: $.metadata.annotations["nvidia.com/kai-scheduler-queue"]
+                then:
+                  metadata:
+                    labels:
+                      kai.scheduler/queue: $($.metadata.annotations["nvidia.com/kai-scheduler-queue"])
+                  spec: {schedulerName: kai-scheduler}
+              - $if: compilationCache.pvcName
+                then:
+                  spec:
+                    volumes: [{name: cache, persistentVolumeClaim: {claimName: $(compilationCache.pvcName)}}]
+              # A mount without a volume is that of a claim.
+              - spec:
+                  volumes:
+                    $each: podTemplate.spec.containers[name=main].volumeMounts.*
+                    unless: podTemplate.spec.volumes
+                    item: &mounted-claim {name: $(name), persistentVolumeClaim: {claimName: $(name)}}
+          - &leader-template $(podTemplate|$(roles[name=leader].podTemplate))
+      counts: *replicas
+    - <<: *component
+      suffix: -worker
+      only_if: {path: multinode}
+      pod: {$merge: [*dynamo-defaults, &worker-template "$(podTemplate|$(roles[name=worker].podTemplate))"]}
+      counts: &dynamo-workers [path: replicas, {path: multinode.nodeCount, default: 2, minus: 1}]
+    - &dynamo-service
+      path: spec.services.*
+      pod:
+        $merge:
+          - *dynamo-defaults
+          - &service-pod
+            metadata: {$merge: [$copy: [labels, annotations], $(extraPodMetadata)]}
+            spec:
+              $merge:
+                - containers:
+                    - name: main
+                      resources:
+                        requests:
+                          $merge:
+                            - {$copy: [cpu, memory], from: resources.requests}
+                            - $(resources.requests.gpuType|nvidia.com/gpu): $(resources.requests.gpu)
+                            - $(resources.requests.custom)
+                        limits:
+                          $merge:
+                            - {$copy: [cpu, memory], from: resources.limits}
+                            - $(resources.limits.gpuType|nvidia.com/gpu): $(resources.limits.gpu)
+                            - $(resources.limits.custom)
+                - containers: [$merge: [$(extraPodSpec.mainContainer), name: main]]
+                - volumes: {$each: volumeMounts.*, unless: extraPodSpec.volumes, item: *mounted-claim}
+                - volumes:
+                    $each: extraPodSpec.mainContainer.volumeMounts.*
+                    unless: extraPodSpec.volumes
+                    item: *mounted-claim
+                - {$from: extraPodSpec, omit: [mainContainer]}
+          - *leader-template
+      counts: *replicas
+      claims:
+        $each: $.spec.pvcs.*
+        item:
+          $if: create
+          then:
+            metadata: {name: $(name)}
+            spec:
+              storageClassName: $(storageClass)
+              accessModes: [$(volumeAccessMode)]
+              resources: {requests: {storage: $(size)}}
+    - <<: *dynamo-service
+      suffix: -worker
+      only_if: {path: multinode}
+      pod: {$merge: [*dynamo-defaults, *service-pod, *worker-template]}
+      counts: *dynamo-workers
+  name_labels: [nvidia.com/dynamo-graph-deployment-name]
+  role_labels: [nvidia.com/dynamo-component]
+  rank_labels: [*worker-index, grove.io/podcliquescalinggroup-pod-index]
+  other_labels: [nvidia.com/dynamo-, nvidia.com/selector, grove.io/, app.kubernetes.io/, leaderworkerset.]
+  operator: dynamo-operator
+  ready_condition: Ready
+  rolls_each_role: true
+  name_maps: [services]
+  unsupported:
+    - path: spec.topologyConstraint
+    - path: spec.providerOverride
+    - path: spec.components.*.topologyConstraint
+    - path: spec.components.*.providerOverride
+    - path: spec.services.*.topologyConstraint
+    - path: spec.services.*.providerOverride
+  gaps:
+    - path: spec.components.*.lpx
+      message: &lpx the pods of an LPX component follow from its build, which is not in the input.
+    - path: spec.components.*.experimental.gpuMemoryService
+      message: &memory-service the pods and device claims of its memory service are not modelled.
+    - path: spec.components.*.experimental.checkpoint.enabled
+      message: &checkpoint the pod that writes its checkpoint is not modelled.
+    - {path: spec.services.*.lpx, message: *lpx}
+    - {path: spec.services.*.gpuMemoryService.enabled, message: *memory-service}
+    - {path: spec.services.*.checkpoint.enabled, message: *checkpoint}
+
+- group: sparkoperator.k8s.io
+  kind: SparkApplication
+  versions: [v1beta2]
+  source: Spark Operator 2.6.1
+  rules: spark.SparkApplication
+  listing: report
+  short_names: [sparkapp]
+  roles:
+    # The rules set `container` and `instances`.
+    - path: spec.driver
+      name: driver
+      pod: &spark-pod
+        $merge:
+          - $(template)
+          - metadata: *queued-metadata
+            spec:
+              $merge:
+                - nodeSelector: $($.spec.nodeSelector)
+                - $copy: [nodeSelector, affinity, tolerations, schedulerName, priorityClassName, initContainers]
+                - containers: [$merge: [$(container), resources: {limits: {$(gpu.name): $(gpu.quantity)}}]]
+                - containers: $(sidecars)
+                  volumes: {$if: volumeMounts, then: $($.spec.volumes)}
+    - {path: spec.executor, name: executor, pod: *spark-pod, counts: [path: instances]}
+  name_labels: [sparkoperator.k8s.io/app-name]
+  role_labels: [spark-role]
+  other_labels: [spark-, sparkoperator.]
+  owns_indirectly: true
+  delegates: true
+  operator: spark-operator
+  is_batch: true
+  end:
+    path: status.applicationState.state
+    succeeded: [COMPLETED]
+    failed: [FAILED]
+    time_path: status.terminationTime
+  unsupported: [path: spec.batchScheduler, {path: spec.mode, values: [client]}]
+
+- <<: &replicated
+    listing: never
+    roles: [{path: spec, name: "", counts: *replicas}]
+    is_service: true
+    is_scalable: true
+    delegates: true
+  group: argoproj.io
+  kind: Rollout
+  versions: [v1alpha1]
+  source: Argo Rollouts 1.11.0
+
+- <<: *replicated
+  group: apps.kruise.io
+  kind: CloneSet
+  versions: [v1beta1, v1alpha1]
+  source: OpenKruise 1.9.3
+
+- <<: *replicated
+  group: apps.openshift.io
+  kind: DeploymentConfig
+  source: OpenShift's API v1
+
+- <<: *replicated
+  group: kubeflow.org
+  kind: Notebook
+  source: Kubeflow Notebooks 2.0.0
+  idle: [path: 'metadata.annotations["kubeflow-resource-stopped"]']
+
+- <<: *replicated
+  group: agents.x-k8s.io
+  kind: Sandbox
+  versions: [v1beta1, v1alpha1]
+  source: Agent Sandbox 1.0.15
+  roles: [{path: spec, name: "", pod: $(podTemplate), counts: *replicas}]
+  idle: [{path: spec.operatingMode, values: [Suspended]}]
