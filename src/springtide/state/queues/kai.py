@@ -10,7 +10,6 @@ from math import ceil
 from typing import Any, Final
 
 import msgspec
-from msgspec.structs import replace
 
 from springtide.engine.placement.account import pod_amounts
 from springtide.model.admission import Admission, AdmissionState, QuotaShortfall
@@ -18,7 +17,6 @@ from springtide.model.gang import KAI_SCHEDULER
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod
 from springtide.state.pod_owners import PodOwners, workload_name
-from springtide.state.queues.admission import AdmittedState, with_admissions
 from springtide.state.reporting.text import format_devices
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
@@ -50,16 +48,14 @@ class _Group(msgspec.Struct, kw_only=True):
     pending: list[Pod] = []
 
 
-def with_kai_queues(decoded: DecodedInput, state: AdmittedState) -> AdmittedState:
-    """Return the state with the decisions on KAI's pending pods."""
-    pods = [p for p in state.released().snapshot.pending if p.spec.scheduler_name == KAI_SCHEDULER]
+def kai_admissions(decoded: DecodedInput, pending: Sequence[Pod]) -> list[Admission]:
+    """Return the decisions on those of the pending pods that are KAI's."""
+    pods = [pod for pod in pending if pod.spec.scheduler_name == KAI_SCHEDULER]
     try:
-        admissions = list(_KaiQueues(decoded, pods).admit_all())
+        return list(_KaiQueues(decoded, pods).admit_all())
     except MalformedObjectError as error:
         reason = f"waits for KAI, whose decision is not known: {str(error).rstrip('.')}"
-        admissions = [_decision("", pods, AdmissionState.UNKNOWN, reason=reason)]
-    note = "Of KAI's queues, only the hard limits are applied, and not fair share or preemption."
-    return with_admissions(decoded, replace(state, notes=(*state.notes, note)), admissions)
+        return [_decision("", pods, AdmissionState.UNKNOWN, reason=reason)]
 
 
 class _KaiQueues:
