@@ -11,17 +11,12 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.job_endings import ended_condition
-from springtide.wire.k8s.job_owners import marked_job
+from springtide.wire.k8s.job_owners import LABELLING_ROWS, TOP_MARK, marked_job, outermost_job
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 _CRON_RUN: Final = re.compile(r"(.+)-([0-9]{8})")
 _CRON_DELAY_S_MAX: Final = 30 * 86_400
 _CHILD_KINDS: Final = frozenset({"Job", "StatefulSet", "ReplicaSet"})
-_PARENT_LABELS: Final = {
-    row.name_labels[0]: row.kind
-    for row in WORKLOAD_KINDS.values()
-    if row.owns_indirectly and not row.borrows_labels
-}
 _PARENT_ROWS: Final = [
     row for row in WORKLOAD_KINDS.values() if row.named_children and row.name_labels
 ]
@@ -35,9 +30,9 @@ def workload_name(pod: Pod) -> str:
     if owner is None:
         group = labels.get(POD_GROUP_LABEL) or next((link.name for link in pod.gang_links), "")
         return f"PodGroup/{pod.namespace}/{group}" if group else f"Pod/{pod.key}"
-    for label, kind in _PARENT_LABELS.items() if owner.kind in _CHILD_KINDS else ():
-        if label in labels:
-            return f"{kind}/{pod.namespace}/{labels[label]}"
+    for row in LABELLING_ROWS if owner.kind in _CHILD_KINDS else ():
+        if name := row.name_in(labels):
+            return f"{row.kind}/{pod.namespace}/{name}"
     # The names of other children are also those of workloads that users create themselves.
     implied = implied_owners(owner, labels) if owner.kind == "ReplicaSet" else iter(())
     kind, name = next(implied, (owner.kind, owner.name))
@@ -57,6 +52,13 @@ def job_name(pod: Pod) -> str:
         if parent and parent in map(pod.labels.get, row.name_labels):
             return f"{row.kind}/{pod.namespace}/{parent}"
     return name
+
+
+def top_name(pod: Pod) -> str:
+    """Return the name under which the reports list a pod. It may cover several workloads."""
+    kind, namespace, name = job_name(pod).split("/", 2)
+    kind, name = marked_job(pod, TOP_MARK) or outermost_job(pod, (kind, name))
+    return f"{kind}/{namespace}/{name}"
 
 
 def cron_job(pod: Pod) -> str:

@@ -52,7 +52,7 @@ from springtide.wire.k8s.admission_input import (
 from springtide.wire.k8s.config_maps import decode_config_map
 from springtide.wire.k8s.custom_objects import CustomObject
 from springtide.wire.k8s.decode_cache import decode_untyped, is_present
-from springtide.wire.k8s.job_owners import find_jobs, with_marks
+from springtide.wire.k8s.job_owners import TOP_MARK, find_jobs, find_top_owners, with_marks
 from springtide.wire.k8s.kinds import group_of, is_supported_kind, list_decoder, raw_object_name
 from springtide.wire.k8s.manifest_objects import ManifestCollector
 from springtide.wire.k8s.objects import ObjectCollector
@@ -238,9 +238,11 @@ def admit(
 
 def _with_jobs(decoded: DecodedInput) -> DecodedInput:
     jobs = find_jobs(decoded.workloads, (*decoded.pods, *decoded.manifests))
-    if not jobs:
-        return decoded
-    pods, manifests = with_marks(decoded.pods, jobs), with_marks(decoded.manifests, jobs)
+    pods, manifests = decoded.pods, decoded.manifests
+    if jobs:
+        pods, manifests = with_marks(pods, jobs), with_marks(manifests, jobs)
+    if tops := find_top_owners(decoded.workloads, decoded.custom_objects, (*pods, *manifests)):
+        pods, manifests = with_marks(pods, tops, TOP_MARK), with_marks(manifests, tops, TOP_MARK)
     return replace(decoded, pods=pods, manifests=manifests)
 
 

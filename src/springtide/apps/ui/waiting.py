@@ -33,7 +33,7 @@ from springtide.apps.why.wording.advice import ADVICE_MAX, CHECKED_JOBS_MAX, pod
 from springtide.apps.why.wording.demand import format_quantity, main_request
 from springtide.model.pod import Pod
 from springtide.model.resource_claims import DraObjects
-from springtide.state.pod_owners import workload_name
+from springtide.state.pod_owners import top_name
 from springtide.state.scope import Scope
 from springtide.state.workload_demand import with_workload_demand
 from springtide.wire.documents import DecodedInput
@@ -105,7 +105,7 @@ class Verdicts(msgspec.Struct, frozen=True, kw_only=True):
 def pending_jobs(decoded: DecodedInput) -> list[SelectedJob]:
     """Return the workloads that have unscheduled pods, the oldest first."""
     decoded = with_workload_demand(decoded, Scope())
-    return unscheduled_jobs(chain(decoded.pods, decoded.manifests))
+    return unscheduled_jobs(chain(decoded.pods, decoded.manifests), top_name)
 
 
 def list_request(decoded: DecodedInput) -> WhyRequest:
@@ -190,7 +190,7 @@ def _stuck_pods(why: WhyReport, unwell: _Pods, dra: DraObjects) -> Iterator[Wait
             cause = FAILING if entry.state is State.RUNNING and not entry.overdue else STUCK
             for pod in filter(None, map(unwell().get, entry.pods)):
                 if pod.key not in told:
-                    members[workload_name(pod), cause].append((pod, entry))
+                    members[top_name(pod), cause].append((pod, entry))
     for (_, cause), own in members.items():
         (first, entry), pods = own[0], [pod for pod, _ in own]
         row = _without_verdict(_row(f"Pod/{first.key}", pods, dra), entry)

@@ -15,7 +15,7 @@ from springtide.base import kueue_keys
 from springtide.base.selectors import Selector
 from springtide.model.pod import Pod
 from springtide.state.checks.pods import has_hidden_request
-from springtide.state.pod_owners import cron_job, workload_name
+from springtide.state.pod_owners import cron_job, top_name
 from springtide.state.usage.holders import UNUSED_CLAIM, Fault
 from springtide.state.usage.records import CLAIM
 
@@ -224,4 +224,4 @@ def _charge_key(pod: Pod) -> ChargeKey:
 def charged_workload(pod: Pod) -> str:
     """Return `Kind/namespace/name` of the workload that pays for a pod."""
     name = cron_job(pod)
-    return f"CronJob/{pod.namespace}/{name}" if name else workload_name(pod)
+    return f"CronJob/{pod.namespace}/{name}" if name else top_name(pod)

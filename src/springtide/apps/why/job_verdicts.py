@@ -2,21 +2,28 @@
 
 from collections.abc import Sequence
 from math import inf
+from typing import Final
 
 from msgspec.structs import replace
 
 from springtide.apps.why.answer import job_report
+from springtide.apps.why.causes.base import Diagnosis
 from springtide.apps.why.causes.cluster import JobCluster
 from springtide.apps.why.causes.reused_nodes import ReusedNodes
 from springtide.apps.why.causes.verdict import JobEvaluator
 from springtide.apps.why.pod_predictions import PodPredictions
 from springtide.apps.why.question import Question
-from springtide.apps.why.report import JobWhy
+from springtide.apps.why.report import GETTING_ROOM, JobWhy, Verdict
 from springtide.apps.why.selection.job_selection import SelectedJob
+from springtide.apps.why.selection.waiting import parts_of
 from springtide.apps.why.timeline import job_timeline
+from springtide.model.outlook import Outlook
 from springtide.model.problem import InputProblem
 from springtide.state.checks.completeness import is_complete
 from springtide.state.relevance import Subject
+
+PARTS_MAX: Final = 16
+"""The workloads of one top owner that are also judged alone."""
 
 
 def judge_jobs(
@@ -61,6 +68,8 @@ def judge_jobs(
         own = [item for item in known if item.object == job.label]
         of_pods = _pod_problems(question, predictions, job)
         diagnosis, problems = evaluator.diagnose(job, (*own, *of_pods, *known))
+        if parts := parts_of(job, cluster.owners):
+            diagnosis = _with_worst_part(diagnosis, parts, evaluator, [*of_pods, *known])
         verdict = job_report(diagnosis)
         if not (request.is_brief or only_causes):
             timeline = job_timeline(evaluation, cluster.owners, job, verdict)
@@ -69,6 +78,25 @@ def judge_jobs(
         # The report checks all pods together, which says each thing once.
         added += (item for item in problems if item not in of_pods)
     return verdicts, added
+
+
+def _with_worst_part(
+    whole: Diagnosis, parts: list[SelectedJob], evaluator: JobEvaluator, known: list[InputProblem]
+) -> Diagnosis:
+    """Let the workload that fares worst speak for its top owner, unless they fare worse together."""
+    # Batch jobs need not fit at once: one can start when another has ended.
+    runs_in_turns = not all(pod.facts.is_service for part in parts for pod in part.pods)
+    found = [] if runs_in_turns and whole.cause.verdict is Verdict.NEVER else [whole]
+    for part in sorted(parts, key=lambda job: all(pod.node_name for pod in job.pods))[:PARTS_MAX]:
+        own, _ = evaluator.diagnose(part, known)
+        # The owner may replace a workload that has ended.
+        if own.outlook not in {Outlook.DELETED, Outlook.FAILED}:
+            news = f"That is its {part.kind} {part.name}. {own.news}"
+            found.append(replace(own, news=news.strip()))
+    worst = max(
+        found or [whole], key=lambda d: (d.outlook.severity, d.cause.verdict not in GETTING_ROOM)
+    )
+    return replace(worst, job=whole.job, size=whole.size, pending=whole.pending, wants=whole.wants)
 
 
 def _pod_problems(

@@ -38,7 +38,7 @@ from springtide.model.step import DelayKind, Stall
 from springtide.model.timeline import quote
 from springtide.state.evaluation import Demand, Evaluation, evaluate
 from springtide.state.kueue.jobs import workload_finder
-from springtide.state.pod_owners import PodOwners
+from springtide.state.pod_owners import PodOwners, top_name
 from springtide.state.queues.admission import Queues
 from springtide.state.scope import Scope
 from springtide.state.timeline.steps import PodPrediction
@@ -80,7 +80,7 @@ def explain_own(decoded: DecodedInput, evaluation: Evaluation, request: WhyReque
     named = jobs if selection.pods else ()
     pods = select_pods(decoded, evaluation.state.snapshot, replace(selection, pods=names), named)
     covered = {pod.key for job in jobs for pod in job.pods}
-    jobs += unscheduled_jobs(item.pod for item in pods if item.pod.key not in covered)
+    jobs += unscheduled_jobs((item.pod for item in pods if item.pod.key not in covered), top_name)
     explainer = _Explainer(evaluation, pods)
     verdicts, waiting = tuple(map(explainer.job, jobs)), None
     if not request.is_brief:

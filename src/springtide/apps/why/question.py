@@ -28,6 +28,7 @@ from springtide.model.problem import InputProblem
 from springtide.model.step import Stall, Step
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
+from springtide.state.pod_owners import top_name
 from springtide.state.relevance import Subject
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 
@@ -124,7 +125,7 @@ class Question:
         others = (item for item in self.pods if item.pod.key not in self.job_pods)
         unreserved = (item.pod for item in others if item.state is not State.RESERVED)
         namespace = self.request.names.namespace
-        jobs = [*_without_pods(self.evaluation, namespace), *unscheduled_jobs(unreserved)]
+        jobs = [*_without_pods(self.evaluation, namespace), *unscheduled_jobs(unreserved, top_name)]
         labels = {job.label for job in jobs}
         unstarted = _unstarted(self.evaluation, namespace)
         return [*(job for job in unstarted if job.label not in labels), *jobs]

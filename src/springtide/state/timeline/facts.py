@@ -12,7 +12,7 @@ from springtide.model.kueue import Workload
 from springtide.model.pod import Pod
 from springtide.model.timeline import Fact, Mark, Stage, Timeline
 from springtide.state.gang_evictions import evictions_by_workload
-from springtide.state.pod_owners import PodOwners, workload_name
+from springtide.state.pod_owners import PodOwners, top_name, workload_name
 from springtide.state.timeline.containers import container_facts
 from springtide.state.timeline.events import (
     FAILED_SCALE_UP,
@@ -209,6 +209,8 @@ class Timelines:
             kind, _, name = workload_name(pod).split("/", 2)
             names = {(kind, name), *(("PodGroup", link.name) for link in pod.gang_links)}
             if pod.owner:
+                kind, _, name = top_name(pod).split("/", 2)
+                names.add((kind, name))
                 names |= {(pod.owner.kind, pod.owner.name), *implied_owners(pod.owner, pod.labels)}
             for owner in names:
                 owned[owner].append(pod)

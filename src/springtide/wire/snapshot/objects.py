@@ -6,6 +6,7 @@ planning reads, and ServiceAccounts only their identity. Of the Events, those th
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
+from contextlib import suppress
 from typing import Any, Final, TypeAlias
 
 import msgspec
@@ -57,6 +58,7 @@ def select_objects(sources: Sequence[InputSource]) -> SelectedObjects:
     omitted: Counter[str] = Counter()
     objects: list[Object] = []
     listed_kinds: dict[tuple[str, str], None] = {}
+    links: dict[str, Object] = {}
 
     def consume(data: bytes, origin: Origin) -> None:
         value = load(data, origin)
@@ -66,11 +68,17 @@ def select_objects(sources: Sequence[InputSource]) -> SelectedObjects:
                     objects.extend(pools)
                 elif (selected := _select(item)) is None:
                     omitted[_kind(item) or NO_KIND] += 1
+                    links.update(_identity(item))
                 else:
                     objects.append(selected)
 
     reader = DocumentReader(consume)
     reader.read_completely(sources)
+    # The owners of what is kept give jobs their names. This loop also visits those that it adds.
+    for kept in objects:
+        with suppress(KeyError, TypeError):
+            owners = [owner["uid"] for owner in kept["metadata"]["ownerReferences"]]
+            objects += [links.pop(uid) for uid in owners if uid in links]
     return SelectedObjects(
         objects=tuple(objects),
         empty_lists=tuple(
@@ -137,6 +145,19 @@ def _select(value: object) -> Object | None:
         if is_springtide or is_scheduler or is_known or is_device_config(value)
         else placeholder(value, group, kind)
     )
+
+
+def _identity(value: object) -> dict[str, Object]:
+    """Return by its UID what names a stored custom resource and its owners."""
+    match value:
+        case {"apiVersion": str(version), "metadata": {"uid": str(uid)} as stored} if (
+            "." in version
+        ):
+            keys = stored.keys() & {"name", "namespace", "uid", "ownerReferences"}
+            metadata = {key: stored[key] for key in sorted(keys)}
+            return {uid: {"apiVersion": version, "kind": _kind(value), "metadata": metadata}}
+        case _:
+            return {}
 
 
 def _configuration(config_map: Object) -> Object | None:

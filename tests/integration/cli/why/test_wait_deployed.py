@@ -277,3 +277,17 @@ def test_operators_word_does_not_count_without_its_head(wait):
     cluster, head = ray_cluster(owner=service)
     wait.put(service, cluster, head | {"status": life.running(at(-4), is_ready=False)})
     assert wait.run("rayservice/w", timeout="0") == 1
+
+
+def test_top_owner_runs_only_once_all_its_workloads_do(wait):
+    top = life.stored("acme.example/v1", "ModelGraph", "chat", {})
+    first, second = (life.job(name=name, owner=top, status={"active": 1}) for name in "ab")
+
+    def script():
+        yield 30
+        wait.put(life.pod("b-0", second, node="n1"))
+
+    pending = life.pod("b-0", second, NOON, node="", status={"phase": "Pending"})
+    wait.put(first, second, life.pod("a-0", first), pending)
+    assert wait.run("modelgraph/chat", script=script()) == 0
+    assert wait.clock.now_s >= 30

@@ -16,6 +16,7 @@ from springtide.apps.why.causes.starting import OwnPods
 from springtide.apps.why.causes.workload import Rollout
 from springtide.apps.why.report import Verdict
 from springtide.apps.why.selection.job_selection import SelectedJob
+from springtide.apps.why.selection.waiting import parts_of
 from springtide.model.outlook import Outlook
 from springtide.model.pod import Pod
 from springtide.model.step import Delay, Step
@@ -47,8 +48,9 @@ class CircularWaits:
 
     def rollout(self) -> Cause | None:
         """Whatever the new pods of a rollout lack, they would have it without the old ones."""
-        job, offer = self._job, self._offer
-        if not self._evaluation.has_old_pods(job.label, job.pods):
+        jobs, offer = (self._job, *parts_of(self._job, self._cluster.owners)), self._offer
+        job = next((j for j in jobs if self._evaluation.has_old_pods(j.label, j.pods)), None)
+        if job is None:
             return None
         old_pods, after, planner = self._cluster.rollouts.of(job)
         keys = {pod.key for pod in job.pods}
@@ -59,7 +61,7 @@ class CircularWaits:
             return None
         if offer and any(pod.key not in planned.now for pod in pending):
             return None
-        if delay := self._new_pod_starting():
+        if delay := self._new_pod_starting(job):
             return OwnPods(text=delay.text, remedy=delay.remedy).beside(offer)
         if offer and self._on_present_nodes():
             offer = replace(offer, without=Verdict.NEVER)
@@ -72,9 +74,8 @@ class CircularWaits:
             workload_kind=job.kind,
         )
 
-    def _new_pod_starting(self) -> Delay | None:
+    def _new_pod_starting(self, job: SelectedJob) -> Delay | None:
         """Return the wait for a new pod that has a node. Once it is ready, an old one makes room."""
-        job = self._job
         entry = self._cluster.owners.named(job.kind, job.namespace, job.name)
         if entry and entry.is_manifest:
             return None

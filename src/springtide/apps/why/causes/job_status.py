@@ -18,6 +18,7 @@ from springtide.apps.why.causes.workload import (
 )
 from springtide.apps.why.report import Verdict
 from springtide.apps.why.selection.job_selection import SelectedJob
+from springtide.apps.why.selection.waiting import parts_of
 from springtide.apps.why.wording.demand import format_devices
 from springtide.base.formatting import format_age
 from springtide.base.timestamps import parse_timestamp
@@ -87,6 +88,8 @@ class JobStatuses:
         if any(not (pod.node_name or pod.key in old) for pod in job.pods):
             # The room that an old pod holds may be what a new one waits for.
             old = {pod.key for pod in superseded if not pod.node_name}
+        for part in parts_of(job, self._owners):
+            old |= {pod.key for pod in part.pods} - {pod.key for pod in self.current(part).pods}
         return replace(job, pods=tuple(pod for pod in job.pods if pod.key not in old))
 
     def needed(self, job: SelectedJob) -> SelectedJob:

@@ -17,11 +17,11 @@ from springtide.base.suggestions import closest_match
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
-from springtide.state.pod_owners import PodOwners, cron_job, workload_name
+from springtide.state.pod_owners import PodOwners, cron_job, top_name, workload_name
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.admission_input import ManifestObject, object_of, submitted_labels
 from springtide.wire.k8s.controllers.ownership import Ownership, implied_owners
-from springtide.wire.k8s.job_owners import marked_job
+from springtide.wire.k8s.job_owners import TOP_MARK, marked_job
 from springtide.wire.k8s.metadata import DEFAULT_NAMESPACE
 from springtide.wire.k8s.workloads import WorkloadEntry
 
@@ -194,6 +194,7 @@ def _active(pods: Sequence[Pod]) -> tuple[Pod, ...]:
 def owner_kind(decoded: DecodedInput, name: str) -> str:
     """Return the kind of `KIND/NAME` if it is not modelled, but the input shows it; or ''."""
     kinds = {pod.owner.kind for pod in (*decoded.pods, *decoded.manifests) if pod.owner}
+    kinds.update(top_name(pod).partition("/")[0] for pod in decoded.pods if pod.owner)
     kinds.update(item.resource.kind for item in decoded.custom_objects)
     for entry in decoded.workloads.values():
         kinds.update(owner.kind for owner in entry.workload.metadata.owner_references)
@@ -216,7 +217,7 @@ def known_jobs(decoded: DecodedInput) -> set[JobKey]:
 def main_jobs(decoded: DecodedInput) -> set[JobKey]:
     """Return the jobs under the names that the reports list them by."""
     jobs = set()
-    for label in set(map(workload_name, (*decoded.pods, *decoded.manifests))):
+    for label in set(map(top_name, (*decoded.pods, *decoded.manifests))):
         kind, namespace, name = label.split("/", 2)
         if kind != "Pod":
             jobs.add((kind, namespace, name))
@@ -242,7 +243,10 @@ def _matches(
         yield pods_of(decoded, item)
     elif keys:
         owned = Ownership(decoded.workloads, pods).pods
-        yield from (owned[key] for key in keys if group in {"", key.group})
+        # Objects of unknown kinds may stand between a workload and its pods.
+        marked = [p for p in pods if (kind, name) in {marked_job(p), marked_job(p, TOP_MARK)}]
+        for key in (key for key in keys if group in {"", key.group}):
+            yield list({pod.key: pod for pod in (*owned[key], *marked)}.values())
     elif members := [pod for pod in pods if (kind, name) in _jobs_of(pod)]:
         yield members
 
@@ -259,9 +263,10 @@ def _jobs_of(pod: Pod) -> Iterator[tuple[str, str]]:
     if pod.owner:
         yield pod.owner.kind, pod.owner.name
         yield from implied_owners(pod.owner, pod.labels)
-        # The list of waiting jobs prints this name.
-        kind, _, name = workload_name(pod).split("/", 2)
-        yield kind, name
+        # The reports print these names.
+        for label in workload_name(pod), top_name(pod):
+            kind, _, name = label.split("/", 2)
+            yield kind, name
 
 
 def _not_modelled(decoded: DecodedInput, kind: str, namespace: str, name: str) -> str:

@@ -12,7 +12,7 @@ from springtide.apps.why.selection.pod_selection import has_devices, runs_well
 from springtide.model.accelerators import accelerator_family, is_unknown_device
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation
-from springtide.state.pod_owners import PodOwners, job_name, workload_name
+from springtide.state.pod_owners import top_name
 from springtide.state.timeline.containers import failed_attempts
 from springtide.state.timeline.steps import PodPrediction
 from springtide.wire.documents import DecodedInput
@@ -24,14 +24,14 @@ from springtide.wire.k8s.job_endings import ending_of
 
 def suspect_jobs(evaluation: Evaluation, namespace: str) -> Iterator[SelectedJob]:
     """Yield such jobs of a namespace, or of all, unless one of their pods waits for a node."""
-    decoded, owners = evaluation.decoded, evaluation.owners
+    decoded = evaluation.decoded
     yield from _without_pods(decoded, namespace)
     reported = set(_reported_as_failing(decoded))
-    labels = reported | {_whole_job(pod, owners) for pod in decoded.pods if not runs_well(pod)}
+    labels = reported | {top_name(pod) for pod in decoded.pods if not runs_well(pod)}
     namespaces = {namespace} if namespace else {label.split("/")[1] for label in labels}
     members = defaultdict(list)
     for pod in (*decoded.pods, *decoded.manifests):
-        if pod.namespace in namespaces and (label := _whole_job(pod, owners)) in labels:
+        if pod.namespace in namespaces and (label := top_name(pod)) in labels:
             members[label].append(pod)
     for label, pods in members.items():
         active = tuple(pod for pod in pods if not (pod.is_finished or pod.is_terminating))
@@ -42,18 +42,6 @@ def suspect_jobs(evaluation: Evaluation, namespace: str) -> Iterator[SelectedJob
         if label in reported or _has_troubled_pod(evaluation, pods):
             kind, own_namespace, name = label.split("/", 2)
             yield SelectedJob(kind=kind, namespace=own_namespace, name=name, pods=active)
-
-
-def _whole_job(pod: Pod, owners: PodOwners) -> str:
-    """Return the label of a pod's outermost job. An MPIJob's launcher has a Job of its own."""
-    label = workload_name(pod)
-    kind, namespace, name = label.split("/", 2)
-    if entry := owners.stored(kind, namespace, name):
-        outermost = owners.outermost(entry)
-        # Each run of a CronJob is a job of its own.
-        if outermost is not entry and outermost.key.kind != "CronJob":
-            return outermost.key.label
-    return job_name(pod)
 
 
 def _has_troubled_pod(evaluation: Evaluation, pods: Sequence[Pod]) -> bool:

@@ -1,22 +1,24 @@
 """Groups the unscheduled pods of a cluster into jobs, for the list of `why` and for the page."""
 
 from collections import defaultdict
-from collections.abc import Container, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 
 from msgspec.structs import replace
 
 from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.model.pod import Pod
-from springtide.state.pod_owners import workload_name
+from springtide.state.pod_owners import PodOwners, job_name, top_name, workload_name
 from springtide.wire.documents import DecodedInput
 
 
-def unscheduled_jobs(pods: Iterable[Pod]) -> list[SelectedJob]:
+def unscheduled_jobs(
+    pods: Iterable[Pod], name_of: Callable[[Pod], str] = workload_name
+) -> list[SelectedJob]:
     """Return the workloads of these pods with their unscheduled ones, the oldest first."""
     by_name = defaultdict(list)
     for pod in pods:
         if not (pod.node_name or pod.is_finished or pod.is_terminating):
-            by_name[workload_name(pod)].append(pod)
+            by_name[name_of(pod)].append(pod)
     jobs = []
     for label, members in by_name.items():
         kind, namespace, name = label.split("/", 2)
@@ -31,8 +33,25 @@ def with_scheduled(jobs: Sequence[SelectedJob], pods: Iterable[Pod]) -> tuple[Se
     for pod in pods if jobs else ():
         is_active = pod.node_name and not (pod.is_finished or pod.is_terminating)
         if is_active and pod.namespace in namespaces:
-            scheduled[workload_name(pod)].append(pod)
+            for label in {workload_name(pod), top_name(pod)}:
+                scheduled[label].append(pod)
     return tuple(replace(job, pods=(*scheduled[job.label], *job.pods)) for job in jobs)
+
+
+def parts_of(job: SelectedJob, owners: PodOwners) -> list[SelectedJob]:
+    """Return the workloads that a top owner stands for, unless its own rules and state are known."""
+    if owners.named(job.kind, job.namespace, job.name):
+        return []
+    by_name = defaultdict(list)
+    for pod in job.pods:
+        if (name := job_name(pod)) != job.label and top_name(pod) == job.label:
+            entry = owners.stored(*name.split("/", 2))
+            by_name[owners.outermost(entry).key.label if entry else name].append(pod)
+    parts = []
+    for label, pods in by_name.items():
+        kind, namespace, name = label.split("/", 2)
+        parts.append(SelectedJob(kind=kind, namespace=namespace, name=name, pods=tuple(pods)))
+    return parts
 
 
 def whole_jobs(decoded: DecodedInput, labels: Container[str]) -> Sequence[SelectedJob]:

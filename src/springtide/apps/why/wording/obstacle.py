@@ -43,7 +43,7 @@ from springtide.model.mig_config import mig_failure
 from springtide.model.pod import Pod
 from springtide.model.resource_claims import ResourceClaim
 from springtide.model.resources import amount_list
-from springtide.state.pod_owners import PodOwners, workload_name
+from springtide.state.pod_owners import PodOwners, top_name
 from springtide.state.reporting.text import join_words, with_detail
 
 HOLDERS_MAX: Final = 2
@@ -263,10 +263,8 @@ class _Obstacles:
         )
 
     def _names(self, pods: Sequence[Pod]) -> str:
-        counts = Counter(workload_name(pod).partition("/")[2] for pod in pods)
-        ended = {
-            workload_name(pod).partition("/")[2] for pod in pods if self._owners.has_ended(pod)
-        }
+        counts = Counter(top_name(pod).partition("/")[2] for pod in pods)
+        ended = {top_name(pod).partition("/")[2] for pod in pods if self._owners.has_ended(pod)}
         names = [
             f"{name} (a job that has finished)" if name in ended else name
             for name, _ in counts.most_common(HOLDERS_MAX)
