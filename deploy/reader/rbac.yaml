@@ -10,11 +10,14 @@ rules:
   - {apiGroups: ["admissionregistration.k8s.io"], resources: ["mutatingwebhookconfigurations","validatingwebhookconfigurations"], verbs: [get, list, watch]}
   - {apiGroups: ["apiregistration.k8s.io"], resources: ["apiservices"], verbs: [get, list, watch]}
   - {apiGroups: ["apps"], resources: ["daemonsets","deployments","replicasets","statefulsets"], verbs: [get, list, watch]}
+  - {apiGroups: ["apps.nvidia.com"], resources: ["nimcaches","nimpipelines","nimservices"], verbs: [get, list, watch]}
   - {apiGroups: ["autoscaling.x-k8s.io"], resources: ["capacitybuffers","provisioningrequests"], verbs: [get, list, watch]}
   - {apiGroups: ["batch"], resources: ["jobs"], verbs: [get, list, watch]}
   - {apiGroups: ["batch.volcano.sh"], resources: ["jobs"], verbs: [get, list, watch]}
   - {apiGroups: ["cloud.google.com"], resources: ["computeclasses"], verbs: [get, list, watch]}
   - {apiGroups: ["cluster.x-k8s.io"], resources: ["machinedeployments","machinepools"], verbs: [get, list, watch]}
+  - {apiGroups: ["disaggregatedset.x-k8s.io"], resources: ["disaggregatedsets"], verbs: [get, list, watch]}
+  - {apiGroups: ["grove.io"], resources: ["podcliquesets"], verbs: [get, list, watch]}
   - {apiGroups: ["jobset.x-k8s.io"], resources: ["jobsets"], verbs: [get, list, watch]}
   - {apiGroups: ["karpenter.azure.com"], resources: ["aksnodeclasses"], verbs: [get, list, watch]}
   - {apiGroups: ["karpenter.k8s.aws"], resources: ["ec2nodeclasses"], verbs: [get, list, watch]}
@@ -26,13 +29,18 @@ rules:
   - {apiGroups: ["machine.openshift.io"], resources: ["machinesets"], verbs: [get, list, watch]}
   - {apiGroups: ["mindxdl.gitee.com"], resources: ["ascendjobs"], verbs: [get, list, watch]}
   - {apiGroups: ["node.k8s.io"], resources: ["runtimeclasses"], verbs: [get, list, watch]}
+  - {apiGroups: ["nvidia.com"], resources: ["dynamographdeployments"], verbs: [get, list, watch]}
+  - {apiGroups: ["orchestration.aibrix.ai"], resources: ["rayclusterfleets","stormservices"], verbs: [get, list, watch]}
   - {apiGroups: ["policy"], resources: ["poddisruptionbudgets"], verbs: [get, list, watch]}
+  - {apiGroups: ["production-stack.vllm.ai"], resources: ["vllmruntimes"], verbs: [get, list, watch]}
   - {apiGroups: ["ray.io"], resources: ["rayclusters","rayjobs","rayservices"], verbs: [get, list, watch]}
   - {apiGroups: ["resource.k8s.io"], resources: ["deviceclasses","devicetaintrules","resourceclaims","resourceclaimtemplates","resourceslices"], verbs: [get, list, watch]}
   - {apiGroups: ["scheduling.k8s.io"], resources: ["podgroups","priorityclasses","workloads"], verbs: [get, list, watch]}
+  - {apiGroups: ["scheduling.run.ai"], resources: ["podgroups","queues"], verbs: [get, list, watch]}
   - {apiGroups: ["scheduling.volcano.sh"], resources: ["podgroups","queues"], verbs: [get, list, watch]}
   - {apiGroups: ["scheduling.x-k8s.io"], resources: ["podgroups"], verbs: [get, list, watch]}
-  - {apiGroups: ["serving.kserve.io"], resources: ["clusterservingruntimes","inferenceservices","servingruntimes"], verbs: [get, list, watch]}
+  - {apiGroups: ["serving.kserve.io"], resources: ["clusterservingruntimes","inferenceservices","llminferenceserviceconfigs","llminferenceservices","servingruntimes"], verbs: [get, list, watch]}
+  - {apiGroups: ["sparkoperator.k8s.io"], resources: ["sparkapplications"], verbs: [get, list, watch]}
   - {apiGroups: ["springtide.io"], resources: ["deviceprofiles","nodegroups"], verbs: [get, list, watch]}
   - {apiGroups: ["storage.k8s.io"], resources: ["csidrivers","csinodes","csistoragecapacities","storageclasses","volumeattachments"], verbs: [get, list, watch]}
   - {apiGroups: ["topology.volcano.sh"], resources: ["hypernodes"], verbs: [get, list, watch]}

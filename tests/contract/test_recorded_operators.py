@@ -79,3 +79,9 @@ def test_stored_objects_need_no_further_pod_and_give_no_problem(recording):
 
     assert [pod.name for pod in stored.manifests] == []
     assert [problem.text for problem in stored.problems] == []
+
+
+def test_applying_the_manifests_again_needs_no_further_pod(recording):
+    decoded = read(STORAGE_CLASS, *recording["objects"], *recording["manifests"])
+
+    assert [pod.name for pod in decoded.manifests] == []

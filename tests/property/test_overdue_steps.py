@@ -141,11 +141,9 @@ ACTORS = {
     "the SparkApplication operator": (
         "sparkapplication",
         lambda since: [
-            stored(
-                "sparkoperator.k8s.io/v1beta2", "SparkApplication", "w", {"mode": "cluster"}, since
-            )
+            stored("sparkoperator.k8s.io/v1beta2", "SparkApplication", "w", {"driver": {}}, since)
         ],
-        "Unknown",
+        "StartsNow",
     ),
     "the PyTorchJob operator": ("pytorchjob", pytorch, "StartsNow"),
     "the Whirligig operator": (

@@ -11,12 +11,19 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.job_endings import ended_condition
-from springtide.wire.k8s.job_owners import LABELLING_ROWS, TOP_MARK, marked_job, outermost_job
+from springtide.wire.k8s.job_owners import (
+    LABELLING_ROWS,
+    SERVICE_KINDS,
+    TOP_MARK,
+    marked_job,
+    outermost_job,
+)
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 _CRON_RUN: Final = re.compile(r"(.+)-([0-9]{8})")
 _CRON_DELAY_S_MAX: Final = 30 * 86_400
 _CHILD_KINDS: Final = frozenset({"Job", "StatefulSet", "ReplicaSet"})
+_LABELLED: Final = [row for row in LABELLING_ROWS if row.kind not in SERVICE_KINDS]
 _PARENT_ROWS: Final = [
     row for row in WORKLOAD_KINDS.values() if row.named_children and row.name_labels
 ]
@@ -30,7 +37,7 @@ def workload_name(pod: Pod) -> str:
     if owner is None:
         group = labels.get(POD_GROUP_LABEL) or next((link.name for link in pod.gang_links), "")
         return f"PodGroup/{pod.namespace}/{group}" if group else f"Pod/{pod.key}"
-    for row in LABELLING_ROWS if owner.kind in _CHILD_KINDS else ():
+    for row in _LABELLED if owner.kind in _CHILD_KINDS else ():
         if name := row.name_in(labels):
             return f"{row.kind}/{pod.namespace}/{name}"
     # The names of other children are also those of workloads that users create themselves.

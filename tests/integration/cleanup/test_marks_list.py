@@ -22,7 +22,7 @@ NOT_WRITTEN_BY_SERVERS = {
     "configuration-checksum", "injected-for", "observing", "proxy-configuration", "proxy-ports",
     "scale-target",
     # These exist only in memory.
-    "created-late", "decoded-job",
+    "created-late", "decoded-job", "decoded-top-owner", "decoded-whole-gpus",
 }  # fmt: skip
 
 

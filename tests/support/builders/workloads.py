@@ -156,7 +156,9 @@ MANIFESTS = {
             {"template": {"spec": {"roles": _TASKS}}},
         ),
         manifest(
-            "orchestration.aibrix.ai/v1alpha1", "RayClusterFleet", {"template": {"spec": _RAY}}
+            "orchestration.aibrix.ai/v1alpha1",
+            "RayClusterFleet",
+            {"strategy": {"type": "Recreate"}, "template": {"spec": _RAY}},
         ),
         manifest(
             "production-stack.vllm.ai/v1alpha1",

@@ -22,7 +22,7 @@ def reports(tmp_path, capsys):
         ("CronWorkflow", {}, {}, 0),
         ("Rollout", {"replicas": 0}, {}, 0),
         ("Workflow", {}, {"phase": "Running", "finishedAt": None}, 1),
-        ("Rollout", {"replicas": 2}, {"phase": "Failed"}, 1),
+        ("Experiment", {"replicas": 2}, {"phase": "Failed"}, 1),
     ],
 )
 def test_a_stored_workload_that_needs_no_pods_is_no_gap(reports, kind, spec, status, code):

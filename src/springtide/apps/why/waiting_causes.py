@@ -67,6 +67,7 @@ _KINDS: Final = {
     "PodDenied": "admission denies their pods",
     "PodBlocked": "their pods wait for something other than room",
     "PodNotEvaluated": "their pods were not evaluated",
+    "UncountedPods": "not all of their pods are known",
 }
 
 

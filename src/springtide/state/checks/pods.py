@@ -42,6 +42,7 @@ from springtide.state.timeline.scheduler_activity import SchedulerActivity
 from springtide.vendors.nvidia.codec import REGISTER
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
+from springtide.wire.k8s.kai import WHOLE_GPUS_MARK
 from springtide.wire.k8s.unevaluated import CLAIM_VOLUMES, RESOURCE_CLAIMS
 
 if TYPE_CHECKING:
@@ -134,7 +135,7 @@ class PodChecks:
     def sharing_gaps(self, pod: Pod) -> Iterator[Gap]:
         """Yield a gap if the pod shares a device in a way that is not modelled."""
         for key, product in _SHARING.items():
-            if key in pod.annotations:
+            if key in pod.annotations and WHOLE_GPUS_MARK not in pod.annotations:
                 message = (
                     f"it shares a GPU through the annotation {key} ({product}), which is not "
                     "modelled. Check the pod's scheduling events."
@@ -395,7 +396,9 @@ class PodChecks:
 
 def has_hidden_request(pod: Pod) -> bool:
     """Return whether a pod needs devices that the filters cannot see, and looks like a CPU pod."""
-    return RESOURCE_CLAIMS in pod.spec.fields or not _SHARING.keys().isdisjoint(pod.annotations)
+    is_shared = not _SHARING.keys().isdisjoint(pod.annotations)
+    is_hidden = is_shared and WHOLE_GPUS_MARK not in pod.annotations
+    return is_hidden or RESOURCE_CLAIMS in pod.spec.fields
 
 
 def _replacement_gaps(pod: Pod) -> Iterator[Gap]:

@@ -102,12 +102,13 @@ def apply_queues(
     # No controller watches KAI's objects.
     has_kai = Queues.KAI in queues and not decoded.has_all_kinds
     if has_kai and any(p.spec.scheduler_name == KAI_SCHEDULER for p in state.snapshot.pending):
-        from springtide.state.queues.kai import kai_admissions  # noqa: PLC0415
+        from springtide.state.queues.kai import kai_admissions, with_whole_gpus  # noqa: PLC0415
 
         admissions = kai_admissions(decoded, state.released().snapshot.pending)
         state = with_admissions(decoded, state, admissions)
         note = "Of KAI's queues, only the hard limits are applied, not fair share or preemption."
         state = replace(state, notes=(*state.notes, note))
+        state = with_whole_gpus(decoded, state, state.released().snapshot.pending)
     if Queues.VOLCANO not in queues:
         return state
     if decoded.queues:

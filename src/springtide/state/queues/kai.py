@@ -10,12 +10,17 @@ from math import ceil
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
+from springtide.base.quantity import NANO, Quantity
 from springtide.engine.placement.account import pod_amounts
+from springtide.engine.placement.schedulable import fill_nodes
 from springtide.model.admission import Admission, AdmissionState, QuotaShortfall
 from springtide.model.gang import KAI_SCHEDULER
 from springtide.model.outlook import Outlook
-from springtide.model.pod import Pod
+from springtide.model.overlay import Overlay
+from springtide.model.pod import Container, Pod
+from springtide.state.cluster_state import ClusterState
 from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.state.reporting.text import format_devices
 from springtide.wire.documents import DecodedInput
@@ -56,6 +61,37 @@ def kai_admissions(decoded: DecodedInput, pending: Sequence[Pod]) -> list[Admiss
     except MalformedObjectError as error:
         reason = f"waits for KAI, whose decision is not known: {str(error).rstrip('.')}"
         return [_decision("", pods, AdmissionState.UNKNOWN, reason=reason)]
+
+
+def with_whole_gpus[T: ClusterState](decoded: DecodedInput, state: T, released: Sequence[Pod]) -> T:
+    """Place each share that finds whole free GPUs. Whether others fit on shared ones stays open."""
+    if not any(map(kai.share_of, released)):
+        return state
+    cards = [node.labels.get(_CARD_MEMORY, "") for node in decoded.nodes]
+    largest, trial = max(cards, key=_card_mib, default=""), []
+    for pod in released:
+        share, spec = kai.share_of(pod), pod.spec
+        if share is None or share.memory_mib > _card_mib(largest):
+            trial.append(pod)
+            continue
+        gpus = ((_GPU, Quantity(nano=share.devices * NANO)),)
+        holder = Container(name="gpu-reservation", requests=gpus, limits=gpus)
+        spec = replace(spec, containers=(*spec.containers, holder))
+        # Its queue has paid for that memory as a part of the largest card.
+        if share.memory_mib:
+            spec = replace(spec, node_selector=(*spec.node_selector, (_CARD_MEMORY, largest)))
+        annotations = {**pod.annotations, kai.WHOLE_GPUS_MARK: ""}
+        trial.append(replace(pod, spec=spec, annotations=annotations))
+    overlay = Overlay(state.snapshot.ledger)
+    with overlay.trial():
+        filled = fill_nodes(trial, state.tables, overlay, state.classifier)
+    placed = {pod.uid: pod for pod, _ in filled.placed}
+    pending = tuple(placed.get(pod.uid, pod) for pod in state.snapshot.pending)
+    notes = (
+        *state.notes,
+        "KAI's GPU sharing is assumed to be on; see global.gpuSharing in its chart.",
+    )
+    return replace(state, snapshot=replace(state.snapshot, pending=pending), notes=notes)
 
 
 class _KaiQueues:

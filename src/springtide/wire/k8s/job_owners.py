@@ -4,7 +4,7 @@ A Ray pod names its RayCluster, but not the RayJob or RayService that made that.
 annotation of the record alone, and is never sent to a cluster.
 """
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from msgspec.structs import replace
@@ -29,7 +29,11 @@ _RANKS: Final = {row.kind: (row.borrows_labels, index) for index, row in enumera
 _NO_JOB: Final = lazy_pattern(
     r"Node|Pod|ScaledJob|.*Cron.*|Scheduled.+|ClusterPolicy|.+Initialization|DataScienceCluster"
 )
-_DELEGATING: Final = frozenset(row.kind for row in TABLE if row.delegates)
+SERVICE_KINDS: Final = frozenset(
+    row.kind for row in TABLE if row.is_service and row.listing == "report"
+)
+"""The services that are only a top owner. The rules of their children decide about the pods."""
+_DELEGATING: Final = frozenset(row.kind for row in TABLE if row.delegates) - SERVICE_KINDS
 _MODELLED: Final = {kind.name for kind in API_KINDS} - {row.kind for row in LABELLING_ROWS}
 
 Job = tuple[str, str]
@@ -47,7 +51,7 @@ def find_jobs(
     workloads: Mapping[WorkloadKey, WorkloadEntry], pods: Sequence[Pod]
 ) -> dict[str, Job]:
     """Return the jobs of the pods that need a mark, by pod key."""
-    return _delegated(workloads, pods) | _spawned(pods)
+    return _delegated(workloads, pods, _DELEGATING) | _spawned(pods)
 
 
 def outermost_job(pod: Pod, job: Job) -> Job:
@@ -61,7 +65,7 @@ def outermost_job(pod: Pod, job: Job) -> Job:
 def find_top_owners(
     workloads: Mapping[WorkloadKey, WorkloadEntry],
     others: Sequence[CustomObject],
-    pods: Iterable[Pod],
+    pods: Sequence[Pod],
 ) -> dict[str, Job]:
     """Return by pod key the last controller of a pod's workload, if that has any that is a job."""
     objects = [(key.kind, entry.workload.metadata) for key, entry in workloads.items()]
@@ -75,16 +79,17 @@ def find_top_owners(
             continue
         if not _NO_JOB.fullmatch(owner.kind):
             parents[namespace_of(metadata), (kind, metadata.name)] = owner.kind, owner.name
+    tops = _delegated(workloads, pods, SERVICE_KINDS)
     if not parents:
-        return {}
-    namespaces, tops = {namespace for namespace, _ in parents}, {}
+        return tops
+    namespaces = {namespace for namespace, _ in parents}
     for pod in pods:
         if pod.owner is None or pod.namespace not in namespaces:
             continue
         job = pod.owner.kind, pod.owner.name
         if pod.owner.kind == "ReplicaSet":
             job = next(implied_owners(pod.owner, pod.labels), job)
-        chain = [outermost_job(pod, marked_job(pod) or job)]
+        chain = [outermost_job(pod, tops.get(pod.key) or marked_job(pod) or job)]
         while (parent := parents.get((pod.namespace, chain[-1]))) and parent not in chain:
             chain.append(parent)
             tops[pod.key] = parent
@@ -107,10 +112,10 @@ def with_marks(pods: Sequence[Pod], jobs: Mapping[str, Job], key: str = _MARK) -
 
 
 def _delegated(
-    workloads: Mapping[WorkloadKey, WorkloadEntry], pods: Sequence[Pod]
+    workloads: Mapping[WorkloadKey, WorkloadEntry], pods: Sequence[Pod], kinds: frozenset[str]
 ) -> dict[str, Job]:
     """Find the pods of the stored workloads that leave them to a child, such as a JobSet."""
-    parents = [key for key, entry in workloads.items() if key.kind in _DELEGATING and entry.uid]
+    parents = [key for key, entry in workloads.items() if key.kind in kinds and entry.uid]
     namespaces = {key.namespace for key in parents}
     if not namespaces:
         return {}
@@ -128,6 +133,10 @@ def _spawned(pods: Sequence[Pod]) -> dict[str, Job]:
     owners = {pod.uid: pod.owner for pod in pods} if children else {}
     jobs = {}
     for pod, uid in children:
-        if (owner := owners.get(uid)) and owner.kind not in _MODELLED:
+        owner, seen = owners.get(uid), {uid}
+        while owner and owner.kind == "Pod" and owner.uid not in seen:
+            seen.add(owner.uid)
+            owner = owners.get(owner.uid)
+        if owner and owner.kind not in _MODELLED:
             jobs[pod.key] = owner.kind, owner.name
     return jobs

@@ -9,6 +9,8 @@ from springtide.wire.k8s.gang_links import parse_size
 from springtide.wire.k8s.schema import ApiStruct
 
 GROUP: Final = "scheduling.run.ai"
+WHOLE_GPUS_MARK: Final = "springtide.io/decoded-whole-gpus"
+"""On the record of a pod that is placed as if it requested the GPUs that it shares."""
 
 
 class Limits(ApiStruct, frozen=True):

@@ -30,7 +30,8 @@ def _strings(value: object) -> Iterator[str]:
 
 
 def _terms(row: WorkloadKind) -> set[str]:
-    tests = (row.idle, row.starting, row.unsupported, [gap.path for gap in row.gaps])
+    refusals = [(rule.path, rule.when) for rule in row.refusals]
+    tests = (row.idle, row.starting, row.unsupported, refusals, [gap.path for gap in row.gaps])
     states = (row.suspend, row.end, row.idle_conditions, row.ready_condition, tests)
     parts = (row.group, row.kind, row.versions, row.runtimes, row.roles, row.gang, row.inherited)
     texts = _strings((parts, states, row.mark, row.rank_labels, row.scheduler, row.snapshot_paths))

@@ -20,7 +20,7 @@ def why(tmp_path, capsys):
             server.serve_namespace("default")
             server.scripted[DEPLOYMENTS] += [deployments] if deployments else []
             if is_owner:
-                for path in (PATHS["Node"], "/api/v1/namespaces/disaggregatedset/pods"):
+                for path in (PATHS["Node"], "/api/v1/namespaces/modelset/pods"):
                     server.scripted[path].append(status(403))
             code = run(["why", "--kubeconfig", kubeconfig(tmp_path / "c", server.url), *flags])
         printed = capsys.readouterr()
@@ -69,21 +69,18 @@ def test_other_names_list_no_deployments(why, flags):
 
 
 @RIGHTS
-def test_an_object_of_an_unread_kind_is_described_by_its_workloads(why, is_owner):
-    owner = {"kind": "DisaggregatedSet", "name": "llm", "uid": "uid-llm", "controller": True}
+def test_an_object_of_an_unread_kind_is_judged_by_its_workloads(why, is_owner):
+    owner = {"kind": "ModelSet", "name": "llm", "uid": "uid-llm", "controller": True}
     job = batch_job("prefill", 1)
     job["metadata"] |= {"namespace": "default", "uid": "uid-prefill", "ownerReferences": [owner]}
 
-    code, text, _ = why([job], "-n", "default", "disaggregatedset/llm", is_owner=is_owner)
+    code, text, _ = why([job], "-n", "default", "modelset/llm", is_owner=is_owner)
 
-    assert code == 2
-    assert "The kind DisaggregatedSet is not read" in text
-    assert "job/prefill" in text
+    assert code == (1 if is_owner else 0)
+    assert text.startswith("ModelSet default/llm")
 
 
-@pytest.mark.parametrize(
-    ("name", "is_kind"), [("disaggregatedset/llm", True), ("default/x", False)]
-)
+@pytest.mark.parametrize(("name", "is_kind"), [("modelset/llm", True), ("default/x", False)])
 def test_a_prefix_that_is_no_namespace_may_be_an_unread_kind(why, name, is_kind):
     code, text, _ = why([stored_pod("train")], "-n", "default", name, is_owner=False)
 

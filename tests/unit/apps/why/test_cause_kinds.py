@@ -9,7 +9,7 @@ RELEASED = """
     HalfStarted HasRoom LaterStep ManagedElsewhere NamespaceQuota NodeRequested NodesHeld
     NodesInUse NodesStarting NodesUnusable NotEvaluated NotLaunched OldTemplate OwnPods Paused
     PodBlocked PodDenied PodFitsNowhere PodNotEvaluated Preemption Queue Rejected RequestEnded
-    Rollout ScaleUp ScaleUpFailed Scheduled Suspended TooLarge
+    Rollout ScaleUp ScaleUpFailed Scheduled Suspended TooLarge UncountedPods
 """
 
 

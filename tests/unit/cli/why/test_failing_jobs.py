@@ -132,7 +132,7 @@ def test_question_about_something_else_lists_no_failing_job(reports, options):
 @pytest.mark.parametrize(
     ("resource", "has_failed", "replicas", "jobs"),
     [
-        ("nvidia.com/gpu", True, 1, ["NIMService/ml/w"]),
+        ("nvidia.com/gpu", True, 1, ["ModelService/ml/w"]),
         ("nvidia.com/gpu", False, 1, []),
         ("nvidia.com/gpu", True, 0, []),
         ("cpu", True, 1, []),
@@ -143,6 +143,6 @@ def test_unknown_kind_is_listed_if_its_operator_fails_to_create_device_pods(
 ):
     spec = {"replicas": replicas, "resources": {"limits": {resource: "1"}}}
     status = {"conditions": [lives.condition("Failed", has_failed, at(-20), "Invalid", "bad YAML")]}
-    service = stored("apps.nvidia.com/v1alpha1", "NIMService", "w", spec, status=status)
+    service = stored("example.org/v1", "ModelService", "w", spec, status=status)
 
     assert listed(reports, [service]) == jobs

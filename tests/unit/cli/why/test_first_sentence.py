@@ -50,7 +50,7 @@ CAUSES = {
     "node-class-disk": ("", ["starts after adding 1 node"]),
     "pool-at-zero-not-read": ("", ["may never start", "no node offers nvidia.com/gpu"]),
     "rayjob-kept-cluster": ("", ["rejects", "shutdownAfterJobFinishes"]),
-    "runtime-kind": ("", ["VLLMRuntime", "no verdict"]),
+    "runtime-kind": ("", ["2 pods of 8 GPUs", "largest eligible node has 1"]),
     "second-replica": (
         "-n ml deploy/predictor-00002",
         ["1 more scheduled", "its own scheduled pod", "1 free GPU"],

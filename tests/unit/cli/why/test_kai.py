@@ -138,7 +138,8 @@ CASES = {
     "beside memory": ([queue(1), TEN_GB, job(1, 1)], WAITS, "to 1.25"),
     "room beside a fraction": ([queue(1.5), HALF, job(1, 1)], NOW, ""),
     "invalid fraction": ([queue(), share(fraction="1.5")], UNKNOWN, "gpu-fraction"),
-    "fraction on a free GPU": ([queue(1), HALF, share(fraction="0.5")], UNKNOWN, "gpu-fraction"),
+    "fraction on a free GPU": ([queue(1), HALF, share(fraction="0.5")], NOW, ""),
+    "memory on a free GPU": ([queue(1), share(memory="40900")], NOW, ""),
     "memory above any card": ([queue(), share(memory="40901")], UNKNOWN, "gpu-memory"),
     "fraction without a free GPU": (
         [queue(), holder(8), holder(8, node="n1"), share(fraction="0.5")], UNKNOWN, "gpu-fraction"),

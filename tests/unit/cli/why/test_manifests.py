@@ -182,15 +182,21 @@ def test_a_manifest_without_a_verdict_is_no_success(reports, value):
 
 
 @pytest.mark.parametrize(
-    ("gpus", "expected"), [(4, ("Unknown", "StartsNow")), (5, ("Never", None))]
+    ("gpus", "replicas", "expected"),
+    [(4, 1, ("Unknown", None)), (5, 1, ("Never", None)), (4, 9, ("Unknown", "Never"))],
 )
-def test_each_template_of_an_unknown_kind_is_evaluated_once(reports, gpus, expected):
-    roles = {"prefill": {"replicas": 9, "template": template(gpus)}, "decode": template(4)["spec"]}
+def test_unknown_kind_never_has_room_and_its_replicas_are_only_a_guess(
+    reports, gpus, replicas, expected
+):
+    prefill = {"replicas": replicas, "template": template(gpus)}
+    value = manifest("example.org/v1", "Model", {"prefill": prefill, "decode": template(4)["spec"]})
 
-    verdict = reports.verdict(NODES, [manifest("example.org/v1", "Model", roles)])
+    verdict = reports.verdict(NODES, [value])
 
     assert (verdict["verdict"], verdict["provisional"]) == expected
-    assert len(verdict["pending"]) == 2
+    assert len(verdict["pending"]) == replicas + 1
+    assert "has room" not in verdict["answer"]
+    assert reports.run("why", NODES, [value], "--allow-incomplete")[0] == 1
 
 
 @pytest.mark.parametrize(("pods", "expected"), [(8, "StartsNow"), (9, "Never")])

@@ -52,10 +52,12 @@ def test_row_is_complete(kind: ApiKind) -> None:
     assert kind.field in DecodedInput.__struct_fields__
     assert kind.versions
     assert all(re.fullmatch(r"v\d+((alpha|beta)\d+)?", version) for version in kind.versions)
-    assert kind.listing == "never" or kind.plural or not re.search(r"(x|[^aeiou]y|ch|sh)$", kind.name)
+    assert (
+        kind.listing == "never" or kind.plural or not re.search(r"(x|[^aeiou]y|ch|sh)$", kind.name)
+    )
     if kind.schema is None:
         assert kind.convert is None
-        assert kind.field in {*JSON_FIELDS, "kueue"} or kind.name in JSON_KINDS
+        assert kind.field in {*JSON_FIELDS, "kueue", "custom_objects"} or kind.name in JSON_KINDS
 
 
 @pytest.mark.sampled

@@ -9,6 +9,7 @@ from springtide.apps.why.selection.job_selection import SelectedJob
 from springtide.model.pod import Pod
 from springtide.state.pod_owners import PodOwners, job_name, top_name, workload_name
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.job_owners import SERVICE_KINDS
 
 
 def unscheduled_jobs(
@@ -39,14 +40,17 @@ def with_scheduled(jobs: Sequence[SelectedJob], pods: Iterable[Pod]) -> tuple[Se
 
 
 def parts_of(job: SelectedJob, owners: PodOwners) -> list[SelectedJob]:
-    """Return the workloads that a top owner stands for, unless its own rules and state are known."""
-    if owners.named(job.kind, job.namespace, job.name):
+    """Return the workloads that a top owner stands for, unless its own rules decide about their pods."""
+    top = owners.named(job.kind, job.namespace, job.name)
+    if top and (top.is_manifest or job.kind not in SERVICE_KINDS):
         return []
     by_name = defaultdict(list)
     for pod in job.pods:
         if (name := job_name(pod)) != job.label and top_name(pod) == job.label:
             entry = owners.stored(*name.split("/", 2))
-            by_name[owners.outermost(entry).key.label if entry else name].append(pod)
+            if entry and (outermost := owners.outermost(entry)).key.kind not in SERVICE_KINDS:
+                name = outermost.key.label
+            by_name[name].append(pod)
     parts = []
     for label, pods in by_name.items():
         kind, namespace, name = label.split("/", 2)

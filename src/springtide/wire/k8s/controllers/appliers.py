@@ -10,7 +10,8 @@ import msgspec
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers import apply
 from springtide.wire.k8s.controllers.apply import STRATEGIES, Owned
-from springtide.wire.k8s.controllers.fields import Field, merge
+from springtide.wire.k8s.controllers.fields import Field, merge, steps
+from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.controllers.template_changes import differs
 from springtide.wire.validation import without_nulls
 
@@ -67,6 +68,17 @@ class _Manager(msgspec.Struct, frozen=True):
         return f"f:{key}" in Field(self.fields)["f:metadata.f:annotations"].mapping()
 
 
+def _comparable_spec(stored: dict[str, Any], manifest: dict[str, Any]) -> dict[str, Any]:
+    """Return the stored spec, without the roles that the manifest's API version has elsewhere."""
+    spec, version = Field(stored)["spec"].mapping(), str(manifest.get("apiVersion"))
+    row = WORKLOAD_KINDS.get((version.partition("/")[0], str(manifest.get("kind"))))
+    if row is None or stored.get("apiVersion") == version:
+        return spec
+    moved = {key for rule in row.roles for key in steps(rule.path)[1:2]}
+    moved -= Field(manifest)["spec"].mapping().keys()
+    return {key: value for key, value in spec.items() if key not in moved}
+
+
 class Update:
     """A manifest of a stored object. Raises MalformedObjectError."""
 
@@ -79,7 +91,7 @@ class Update:
         self._labels = metadata["labels"].mapping()
         self._annotations = dict(metadata["annotations"].mapping())
         self._last = self._annotations.pop(_LAST_APPLIED, None)
-        self._spec = Field(stored)["spec"].mapping()
+        self._spec = _comparable_spec(stored, manifest)
         self.stored = {
             "metadata": {"labels": self._labels, "annotations": self._annotations},
             "spec": self._spec,

@@ -23,11 +23,16 @@ from springtide.wire.k8s.controllers.fields import ROOT, Field, When, merge, ste
 from springtide.wire.k8s.controllers.kind import WORKER, Count, RoleRule, WorkloadKind
 from springtide.wire.k8s.controllers.patterns import Filler, source_of
 from springtide.wire.k8s.controllers.volcano_topology import volcano_job_topology
-from springtide.wire.k8s.decode_cache import decode_typed
+from springtide.wire.k8s.decode_cache import decode_typed, decode_untyped
 from springtide.wire.k8s.workloads import namespace_of
 
 _GANG_SCHEDULERS: Final = frozenset({"volcano", "scheduler-plugins-scheduler"})
 _TEMPLATE: Final = msgspec.json.Decoder(schema.PodTemplate)
+_POD_CONSTRAINTS: Final = (
+    "affinity.podAffinity.requiredDuringSchedulingIgnoredDuringExecution",
+    "affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringExecution",
+    "topologySpreadConstraints",
+)
 _UNSUPPORTED: Final = (
     "this placement setting is not modelled, so the pods are planned without it. "
     "Check the placement yourself, or remove the setting from the input."
@@ -54,7 +59,8 @@ def custom_state(
     if not roles and row.needs_roles(root):
         path = row.roles[0].path.removesuffix(".*")
         raise MalformedObjectError(path, "this field is missing or empty; add the pod templates.")
-    caveats += _unknown_selections(roles, row)
+    if row.other_labels:
+        caveats += _unknown_selections(roles, row)
     # Volcano's own Jobs get a PodGroup whatever their scheduler.
     is_own = not row.scheduler and any(r.template.spec.scheduler_name == scheduler for r in roles)
     if is_own:
@@ -86,9 +92,9 @@ def custom_state(
 def _unknown_selections(roles: Sequence[WorkloadRole], row: WorkloadKind) -> Iterator[Caveat]:
     """Report the constraints that depend on labels which the operator adds and the row does not."""
     for role in roles:
-        spec = role.template.spec
-        text = (bytes(spec.affinity) + bytes(spec.topology_spread_constraints)).decode()
-        for key in re.findall(r'"([^"]+)"', text):
+        spec = Field(decode_untyped(role.raw))["spec"]
+        constraints = msgspec.json.encode([spec[path].value for path in _POD_CONSTRAINTS])
+        for key in re.findall(r'"([^"]+)"', constraints.decode()):
             is_known = any(key in other.template.metadata.labels for other in roles)
             if key.startswith(row.other_labels) and not is_known:
                 message = f"its pods select each other by the label {key}, which is not modelled."
@@ -137,7 +143,9 @@ def _visible(
         is_own = namespace == namespace_of(resource.metadata) or kind in row.runtimes[1:]
         is_shared = namespace == row.runtime_namespace and (kind, name) not in visible
         if kind in row.runtimes and (is_own or is_shared):
-            visible[kind, name] = Field(to_field(runtime)["spec"].value, f"{kind}/{name} spec")
+            root = to_field(runtime)
+            status = {"status": root["status"].value} if root["status"].value else {}
+            visible[kind, name] = Field(root["spec"].mapping() | status, f"{kind}/{name} spec")
     return visible
 
 

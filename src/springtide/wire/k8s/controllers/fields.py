@@ -18,10 +18,14 @@ ROOT: Final = "$"
 
 
 class When(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
-    """A test that a field is set, or has one of `values`; None matches an omitted last field."""
+    """A test that a field is set, or has one of `values`; None matches an omitted last field.
+
+    With `unlike`, the field must be set to something that this expression does not match.
+    """
 
     path: str
     values: tuple[str | None, ...] = ()
+    unlike: str = ""
 
 
 class Field(msgspec.Struct, frozen=True):
@@ -60,6 +64,9 @@ class Field(msgspec.Struct, frozen=True):
 
     def passes(self, test: When) -> bool:
         """Return whether the test passes for any field that it selects."""
+        if test.unlike:
+            values = (str(field.value) for field in self.select(test.path))
+            return not all(re.fullmatch(test.unlike, value) for value in values)
         if None in test.values:
             parent, _, key = test.path.rpartition(".")
             return any(field[key].value in test.values for field in self.select(parent))

@@ -30,7 +30,7 @@ Words = tuple[str, ...]
 Precondition = tuple[str, str, Milestone]
 """A role, the one that it waits for, and what that has to reach."""
 Runtimes = Mapping[tuple[str, str], Field]
-"""The specs of the runtimes that a workload may use, by kind and name."""
+"""The specs of the runtimes that a workload may use, by kind and name. Each includes any `status`."""
 
 
 class Count(Struct, frozen=True, forbid_unknown_fields=True):
@@ -84,6 +84,14 @@ class Gap(Struct, frozen=True, forbid_unknown_fields=True):
     """If the field is set, the workload has pods or needs that cannot be told from the input."""
 
     path: str
+    message: str
+
+
+class Refusal(Struct, frozen=True, forbid_unknown_fields=True):
+    """The operator creates no pods if an entry at `path` passes all tests in `when`."""
+
+    path: str
+    when: tuple[When, ...]
     message: str
 
 
@@ -246,6 +254,7 @@ class WorkloadKind(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     # Placement constraints that are not modelled.
     unsupported: tuple[When, ...] = ()
     gaps: tuple[Gap, ...] = ()
+    refusals: tuple[Refusal, ...] = ()
     # The condition that is false until all its parts work.
     ready_condition: str = ""
 
@@ -263,6 +272,8 @@ class WorkloadKind(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     has_run_conditions: Words = ()
     # Autoscalers can set its `spec.replicas`.
     is_scalable: bool = False
+    # Its CRD accepts any field in a pod template.
+    has_free_templates: bool = False
     # Its operator adds no volume or name to a template.
     has_complete_templates: bool = False
     # Once resolved, it has its network topology where a Volcano Job has it.
@@ -427,6 +438,10 @@ class WorkloadKind(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
 
     def refusal(self, name: str, root: Field) -> str:
         """Return why the operator creates no pods for a stored object, with the remedy, or ''."""
+        for rule in self.refusals:
+            for entry in root.select(rule.path):
+                if all(map(entry.passes, rule.when)):
+                    return f"{entry.path}: {rule.message}"
         return ""
 
     def likely_refusal(self, name: str, root: Field) -> Caveat | None:

@@ -1,6 +1,6 @@
 """The pods of a manifest whose kind is not in the table: those of each template that it holds."""
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from itertools import starmap
 from typing import Any, Final
 
@@ -33,7 +33,7 @@ def other_state(
     if kind == APP_WRAPPER:
         return _unwrap(entry, spec, state_of)
     roles = tuple(starmap(_role, pod_templates(spec)))
-    return _numbered(DesiredState(roles=roles, caveats=(_unknown_count(entry.key.kind),)))
+    return _numbered(DesiredState(roles=roles, caveats=_unknown_count(entry.key.kind, roles)))
 
 
 def pod_templates(field: Field, count: int = 1, depth: int = 0) -> Iterator[tuple[Field, int]]:
@@ -80,10 +80,10 @@ def _unwrap(
     for component in spec.select("components.*.template"):
         kind = component["apiVersion"].text().rpartition("/")[0], component["kind"].text()
         if kind not in _BUILT_IN and kind not in WORKLOAD_KINDS:
-            templates = list(pod_templates(component))
-            roles += starmap(_role, templates)
-            if templates and kind != ("", "Pod"):
-                caveats.append(_unknown_count(kind[1]))
+            guessed = list(starmap(_role, pod_templates(component)))
+            roles += guessed
+            if guessed and kind != ("", "Pod"):
+                caveats += _unknown_count(kind[1], guessed)
             continue
         raw = msgspec.json.encode(component.value)
         decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder(
@@ -111,9 +111,15 @@ def _numbered(state: DesiredState) -> DesiredState:
     return replace(state, roles=tuple(roles)) if state.roles[1:] else state
 
 
-def _unknown_count(kind: str) -> Caveat:
+def _unknown_count(kind: str, roles: Sequence[WorkloadRole]) -> tuple[Caveat, ...]:
     message = (
-        f"{kind} is not a known kind, so the number of its pods is unknown, and only guessed from "
-        "its `replicas`. To check them all, pass them as a Job."
+        f"{kind} is not a known kind, so the number of its pods is unknown. "
+        "To check them, pass them as a Job."
     )
-    return Caveat("kind", message, hides_more_pods=True)
+    unknown = Caveat("kind", message, hides_more_pods=True)
+    if all(role.count == 1 for role in roles):
+        return (unknown,)
+    # It may also have fewer pods, so not even a lack of room is certain.
+    return unknown, Caveat(
+        "spec", "each `replicas` is assumed to repeat the pod templates below it."
+    )

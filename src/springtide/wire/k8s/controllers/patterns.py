@@ -37,15 +37,16 @@ class Filler:
     def __init__(self) -> None:
         self.origins: dict[str, str] = {}
 
-    def fill(self, pattern: object, entry: Field, path: str = "") -> Any:
+    def fill(self, pattern: Any, entry: Field, path: str = "") -> Any:
         """Return the value that a pattern has at `path`, or None. Raises MalformedObjectError."""
+        items: list[Any]
         match pattern:
             case str() if field := source_of(pattern, entry):
                 return self._take(field, path)
             case {"$merge": layers}:
                 return reduce(merge, [self.fill(layer, entry, path) for layer in layers])
-            case {"$copy": keys, **others}:
-                source = entry[others["from"]] if others else entry
+            case {"$copy": keys}:
+                source = entry[pattern["from"]] if "from" in pattern else entry
                 return {
                     key: self._take(source[join("", key)], join(path, key))
                     for key in keys
@@ -56,12 +57,12 @@ class Filler:
                     key: item for key, item in entry[source].mapping().items() if key not in keys
                 }
                 return self._take(Field(kept or None, entry[source].path), path)
-            case {"$if": test, "then": then, **others}:
-                passes = entry.passes(When(test, tuple(others.get("in", ()))))
+            case {"$if": test, "then": then}:
+                passes = entry.passes(When(test, tuple(pattern.get("in", ()))))
                 return self.fill(then, entry, path) if passes else None
-            case {"$each": fields, "item": item, **others}:
+            case {"$each": fields, "item": item}:
                 taken = [
-                    other["name"].text() for other in entry[others.get("unless", "")].entries()
+                    other["name"].text() for other in entry[pattern.get("unless", "")].entries()
                 ]
                 items = [
                     self.fill(item, f)
@@ -80,7 +81,8 @@ class Filler:
                     if name and (value := self.fill(item, entry, join(path, name))) is not None:
                         filled[name] = value
                 return filled or None
-        return pattern
+            case _:
+                return pattern
 
     def _take(self, field: Field, path: str) -> Any:
         if field.value in (None, ""):

@@ -339,6 +339,7 @@
     is_service: true
     delegates: true
     owns_indirectly: true
+    rollout_remedy: Make room for one more pod, or let that part's strategy remove an old pod first.
   group: serving.kserve.io
   kind: LLMInferenceService
   versions: &llm-versions [v1alpha2, v1alpha1]
@@ -403,6 +404,8 @@
   gaps:
     - path: metadata.annotations["serving.kserve.io/exp-dra-device-class"]
       message: &own-claims the device claims that its operator creates are not modelled.
+    - {path: spec.kvCacheOffloading.secondary, message: &tiers the disks of its cache are not modelled.}
+    - {path: spec.prefill.kvCacheOffloading.secondary, message: *tiers}
 
 - &nim
   <<: *service
@@ -465,6 +468,15 @@
   gaps:
     - {path: spec.draResources.*.claimCreationSpec, message: *own-claims}
     - {path: spec.multiNode.computeDomain, message: *own-claims}
+  refusals:
+    - &nim-groups
+      path: spec
+      when: [path: multiNode, {path: replicas, values: [null]}, {path: scale, values: [null]}]
+      message: multiNode needs replicas; set them
+    - &nim-scale
+      path: spec
+      when: [path: scale.enabled, path: replicas]
+      message: replicas and scale.enabled exclude each other; remove one
 
 - <<: *nim
   kind: NIMPipeline
@@ -478,6 +490,7 @@
   gaps:
     - {path: spec.services.*.spec.draResources.*.claimCreationSpec, message: *own-claims}
     - {path: spec.services.*.spec.multiNode.computeDomain, message: *own-claims}
+  refusals: [{<<: *nim-groups, path: spec.services.*.spec}, {<<: *nim-scale, path: spec.services.*.spec}]
 
 - <<: *service
   group: orchestration.aibrix.ai
@@ -508,6 +521,10 @@
     - {path: spec.template.spec.topologyPolicy.mode, values: [Required]}
     - path: spec.template.spec.schedulingStrategy
     - path: spec.template.spec.roles.*.schedulingStrategy
+  refusals:
+    - path: spec
+      when: [{path: mode, values: [Pooled]}, {path: replicas, unlike: "[01]"}]
+      message: the mode Pooled allows one replica; scale its roles instead
 
 - <<: *service
   group: orchestration.aibrix.ai
@@ -525,7 +542,15 @@
   service_label: *fleet-name
   operator: aibrix-controller
   is_scalable: true
+  suspend: spec.template.spec.suspend
   unsupported: [path: 'spec.template.metadata.labels["ray.io/scheduler-name"]']
+  refusals:
+    - {path: spec, when: [path: paused], message: it is paused; set paused to false}
+    - {path: spec, when: [{path: strategy.type, values: [null]}], message: &no-strategy strategy.type has no default; set it}
+    - {path: spec, when: [{path: strategy, values: [null]}], message: *no-strategy}
+    - path: spec.strategy
+      when: [{path: type, values: [RollingUpdate]}, {path: rollingUpdate, values: [null]}]
+      message: rollingUpdate has no default; set its maxSurge and maxUnavailable
 
 - <<: *service
   group: production-stack.vllm.ai
@@ -637,6 +662,9 @@
     - {path: spec.template.resourceSharing, message: *own-claims}
     - {path: spec.template.podCliqueScalingGroups.*.resourceSharing, message: *own-claims}
     - {path: spec.template.cliques.*.resourceSharing, message: *own-claims}
+    - &nvlink {path: 'metadata.annotations["grove.io/mnnvl-group"]', message: *own-claims}
+    - {path: 'spec.template.podCliqueScalingGroups.*.annotations["grove.io/mnnvl-group"]', message: *own-claims}
+    - {path: 'spec.template.cliques.*.annotations["grove.io/mnnvl-group"]', message: *own-claims}
 
 - <<: *service
   group: nvidia.com
@@ -754,6 +782,33 @@
     - {path: spec.services.*.lpx, message: *lpx}
     - {path: spec.services.*.gpuMemoryService.enabled, message: *memory-service}
     - {path: spec.services.*.checkpoint.enabled, message: *checkpoint}
+    - *nvlink
+  refusals:
+    - path: spec.components.*
+      when:
+        - {path: type, values: &runtime-types [frontend, worker, prefill, decode, planner, epp]}
+        - &no-override {path: runtimeVersionOverride, values: [null]}
+        - {path: "podTemplate.spec.initContainers[name=runtime]", values: [null]}
+        - path: podTemplate.spec.containers[name=main].image
+          # The second form is that of an anonymised snapshot.
+          unlike: &versioned '.*:[vV]?\d+\.\d+\.\d+([-+@].*)?|image-\w+:1'
+      message: &no-version its image has no tag such as 1.8.0; use one, or set runtimeVersionOverride
+    - path: spec.components.*
+      when:
+        - {path: type, values: *runtime-types}
+        - *no-override
+        - {path: "podTemplate.spec.initContainers[name=runtime].image", unlike: *versioned}
+      message: *no-version
+    - path: spec.services.*
+      when:
+        - {path: componentType, values: *runtime-types}
+        - *no-override
+        - {path: "extraPodSpec.initContainers[name=runtime]", values: [null]}
+        - {path: extraPodSpec.mainContainer.image, unlike: *versioned}
+      message: *no-version
+    - path: spec.components.*.podTemplate.spec
+      when: [{path: "containers[name=main]", values: [null]}]
+      message: no container is called main; rename one
 
 - group: sparkoperator.k8s.io
   kind: SparkApplication
@@ -762,8 +817,9 @@
   rules: spark.SparkApplication
   listing: report
   short_names: [sparkapp]
+  has_free_templates: true
   roles:
-    # The rules set `container` and `instances`.
+    # The rules set `container`, `selector` and `instances`.
     - path: spec.driver
       name: driver
       pod: &spark-pod
@@ -772,7 +828,7 @@
           - metadata: *queued-metadata
             spec:
               $merge:
-                - nodeSelector: $($.spec.nodeSelector)
+                - nodeSelector: {$merge: [$(selector), $($.spec.nodeSelector)]}
                 - $copy: [nodeSelector, affinity, tolerations, schedulerName, priorityClassName, initContainers]
                 - containers: [$merge: [$(container), resources: {limits: {$(gpu.name): $(gpu.quantity)}}]]
                 - containers: $(sidecars)
@@ -808,6 +864,7 @@
   kind: CloneSet
   versions: [v1beta1, v1alpha1]
   source: OpenKruise 1.9.3
+  has_free_templates: true
 
 - <<: *replicated
   group: apps.openshift.io

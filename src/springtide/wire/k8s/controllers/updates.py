@@ -215,7 +215,7 @@ class CustomUpdate:
             rejections.setdefault(label, f"{NOT_STARTED}: {reason}")
             return state
         # 2. The API server and the webhooks decide before the operator. A dry run may overrule this.
-        denial = "" if row.runtimes else _template_errors(state)
+        denial = "" if row.runtimes or row.has_free_templates else _template_errors(state)
         if self.old.value and not denial:
             denial = row.denied_change(self, state)
         if denial:

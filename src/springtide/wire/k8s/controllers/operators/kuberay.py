@@ -141,7 +141,7 @@ class RayKind(WorkloadKind, frozen=True):
             error = f"metadata.name: it is too long; use at most {self.name_length_max} characters"
         else:
             error = self._spec_error(root)
-        return f"KubeRay refuses {error}" if error else ""
+        return f"KubeRay refuses {error}" if error else super().refusal(name, root)
 
     def _spec_error(self, root: Field) -> str:
         for group in root.select(f"{self.cluster_path}.workerGroupSpecs.*"):

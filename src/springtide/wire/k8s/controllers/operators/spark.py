@@ -11,7 +11,7 @@ from springtide.wire.k8s.controllers.kind import Runtimes, Words, WorkloadKind
 _ROLES: Final = ("driver", "executor")
 _MIB: Final = {"b": 2**-20, "k": 2**-10, "": 1, "m": 1, "g": 2**10, "t": 2**20, "p": 2**30}
 _OVERHEAD_MIB_MIN: Final = 384
-_UNREAD: Final = r"spark\.kubernetes\.(.*\.)?(podTemplateFile|node\.selector|volumes|scheduler)\b.*"
+_UNREAD: Final = r"spark\.kubernetes\.(.*\.)?(podTemplateFile|volumes|scheduler)\b.*"
 _SETTINGS: Final = (
     *(f"{role}.{key}" for role in _ROLES for key in ("cores", "memory", "memoryOverhead", "memoryOverheadFactor")),
     *(f"{role}.resource.gpu.{key}" for role in _ROLES for key in ("vendor", "amount")),
@@ -28,9 +28,10 @@ class SparkApplication(WorkloadKind, frozen=True):
         "memoryOverhead", "memoryOverheadFactor", "dynamicAllocation.enabled", "initialExecutors",
         "minExecutors", *(f'sparkConf["spark.{key}"]' for key in _SETTINGS),
     )  # fmt: skip
+    snapshot_names: ClassVar[Words] = tuple(f"spark-kubernetes-{role}" for role in _ROLES)
 
     def resolve(self, root: Field, runtimes: Runtimes, caveats: list[Caveat]) -> Field:
-        """Give the driver and the executors their `container`, and the executors their number."""
+        """Give the driver and the executors their `container` and `selector`, and the executors their number."""
         spec = root["spec"]
         if spec["driver"].value is None:
             raise MalformedObjectError("spec.driver", "required field is missing; add it.")
@@ -43,7 +44,7 @@ class SparkApplication(WorkloadKind, frozen=True):
         patch: dict[str, Any] = {}
         for role in _ROLES:
             container = {"name": f"spark-kubernetes-{role}", "resources": _resources(spec, role)}
-            patch[role] = {"container": container}
+            patch[role] = {"container": container, "selector": _node_selector(spec, role)}
         patch["executor"]["instances"] = _executors(spec)
         return Field(merge(root.value, {"spec": patch}))
 
@@ -72,6 +73,15 @@ def _mib(field: Field, default: int = 0) -> int:
     if size is None:
         raise MalformedObjectError(field.path, "this is not a size of Spark's; use one such as 4g.")
     return int(int(size[1]) * _MIB[size[2] or size[3]])
+
+
+def _node_selector(spec: Field, role: str) -> dict[str, Any]:
+    selector = {}
+    for prefix in ("spark.kubernetes.node.selector.", f"spark.kubernetes.{role}.node.selector."):
+        for key, value in spec["sparkConf"].mapping().items():
+            if key.startswith(prefix):
+                selector[key.removeprefix(prefix)] = value
+    return selector
 
 
 def _executors(spec: Field) -> int:
