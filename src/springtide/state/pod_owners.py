@@ -23,7 +23,9 @@ from springtide.wire.k8s.workloads import WorkloadEntry
 _CRON_RUN: Final = re.compile(r"(.+)-([0-9]{8})")
 _CRON_DELAY_S_MAX: Final = 30 * 86_400
 _CHILD_KINDS: Final = frozenset({"Job", "StatefulSet", "ReplicaSet"})
-_LABELLED: Final = [row for row in LABELLING_ROWS if row.kind not in SERVICE_KINDS]
+_PARENT_LABELS: Final = {
+    row.name_labels[0]: row.kind for row in LABELLING_ROWS if row.kind not in SERVICE_KINDS
+}
 _PARENT_ROWS: Final = [
     row for row in WORKLOAD_KINDS.values() if row.named_children and row.name_labels
 ]
@@ -37,9 +39,9 @@ def workload_name(pod: Pod) -> str:
     if owner is None:
         group = labels.get(POD_GROUP_LABEL) or next((link.name for link in pod.gang_links), "")
         return f"PodGroup/{pod.namespace}/{group}" if group else f"Pod/{pod.key}"
-    for row in _LABELLED if owner.kind in _CHILD_KINDS else ():
-        if name := row.name_in(labels):
-            return f"{row.kind}/{pod.namespace}/{name}"
+    for label, kind in _PARENT_LABELS.items() if owner.kind in _CHILD_KINDS else ():
+        if label in labels:
+            return f"{kind}/{pod.namespace}/{labels[label]}"
     # The names of other children are also those of workloads that users create themselves.
     implied = implied_owners(owner, labels) if owner.kind == "ReplicaSet" else iter(())
     kind, name = next(implied, (owner.kind, owner.name))

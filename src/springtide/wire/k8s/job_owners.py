@@ -22,7 +22,8 @@ from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey, namespace_
 _MARK: Final = "springtide.io/decoded-job"
 TOP_MARK: Final = "springtide.io/decoded-top-owner"
 LABELLING_ROWS: Final = [row for row in TABLE if row.owns_indirectly and not row.borrows_labels]
-_NAME_LABELS: Final = frozenset(row.name_labels[0] for row in LABELLING_ROWS)
+_NAME_LABELS: Final = frozenset(row.name_labels[0] for row in LABELLING_ROWS if not row.mark)
+_MARKS: Final = frozenset(row.mark for row in LABELLING_ROWS if row.mark)
 # A kind outranks those that it creates, such as the one whose labels it borrows.
 _RANKS: Final = {row.kind: (row.borrows_labels, index) for index, row in enumerate(TABLE)}
 # These start runs that are jobs of their own, or install a whole platform.
@@ -56,9 +57,10 @@ def find_jobs(
 
 def outermost_job(pod: Pod, job: Job) -> Job:
     """Return the outermost of a pod's `job` and the workloads that its labels name."""
-    if pod.owner is None or _NAME_LABELS.isdisjoint(pod.labels):
+    labels = pod.labels
+    if pod.owner is None or (_NAME_LABELS.isdisjoint(labels) and _MARKS.isdisjoint(labels.items())):
         return job
-    named = [(row.kind, name) for row in LABELLING_ROWS if (name := row.name_in(pod.labels))]
+    named = [(row.kind, name) for row in LABELLING_ROWS if (name := row.name_in(labels))]
     return max([job, *named], key=lambda item: _RANKS.get(item[0], (False, -1)))
 
 
