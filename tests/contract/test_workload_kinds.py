@@ -13,6 +13,7 @@ import pytest
 from springtide.apps import snapshot
 from springtide.cli.main import run
 from springtide.wire.documents import decode
+from springtide.wire.k8s.api_resources import RESOURCES
 from springtide.wire.k8s.controllers.fields import merge, nest
 from springtide.wire.k8s.controllers.status import (
     OperatorStatus,
@@ -438,6 +439,12 @@ def test_engine_names_no_label_of_an_operator():
 
 def test_table_is_loaded_as_it_is_written():
     assert kind_table.TARGET.read_text() == kind_table.table_json(), "Run `make chart`."
+
+
+def test_no_operator_is_missed_in_a_cluster_that_lacks_it():
+    kinds = {(row.group, row.kind) for row in TABLE}
+
+    assert all(api.is_optional for api in RESOURCES if (api.group, api.kind) in kinds)
 
 
 @every_kind

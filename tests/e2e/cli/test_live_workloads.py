@@ -12,6 +12,7 @@ from tests.e2e.support.npu_cluster import install_crd
 from tests.support.builders.workloads import (
     EXPECTED,
     MANIFESTS,
+    REPLICATED,
     RUNTIMES,
     as_list,
     manifest,
@@ -25,7 +26,7 @@ FLAGS = ("--feature-gates=GenericWorkload=true", "--runtime-config=scheduling.k8
 @pytest.fixture(scope="module")
 def cluster(planes):
     plane = planes(PlaneOptions(api_flags=FLAGS))
-    amounts = {"cpu": "64", "memory": "64Gi", "pods": "110", "nvidia.com/gpu": "100"}
+    amounts = {"cpu": "64", "memory": "64Gi", "pods": "110", "nvidia.com/gpu": "200"}
     plane.create("/api/v1/nodes", {"metadata": {"name": "n"}, "status": {"capacity": amounts}})
     for name in ("ml", "gang", "quota"):
         plane.create("/api/v1/namespaces", {"metadata": {"name": name}})
@@ -53,7 +54,11 @@ def test_every_kind_is_planned_live_and_from_a_snapshot(cluster, plan, tmp_path,
     restricted = plan("-A", "--kubeconfig", cluster.kubeconfig("reader"))
     assert "jobs.batch" in [problem["object"] for problem in restricted["problems"]]
     assert "ray.io" not in str(restricted)
-    objects = (*MANIFESTS.values(), *RUNTIMES)
+    assert not [note for note in restricted["input"]["notes"] if "spark" in note]
+    listed = [kind for kind in MANIFESTS if kind not in REPLICATED]
+    objects = (*(MANIFESTS[kind] for kind in listed), *RUNTIMES)
+    runtime_class = {"metadata": {"name": "nvidia"}, "handler": "nvidia"}
+    cluster.create("/apis/node.k8s.io/v1/runtimeclasses", runtime_class)
     for document in objects:
         install_crd(cluster, document["apiVersion"], document["kind"], has_status=False)
     job = {"suspend": True, "parallelism": 2, "template": template(restartPolicy="Never")}
@@ -66,7 +71,7 @@ def test_every_kind_is_planned_live_and_from_a_snapshot(cluster, plan, tmp_path,
     (tmp_path / "saved.json").write_text(capsys.readouterr().out)
 
     # No queue resumes the suspended Job, so it is no demand.
-    assert len(live["fitting"]) == live["pending"] == sum(map(len, EXPECTED.values()))
+    assert len(live["fitting"]) == live["pending"] == sum(len(EXPECTED[kind]) for kind in listed)
     assert live["problems"] == []
     assert plan("-n", "ml", str(tmp_path / "saved.json"))["fitting"] == live["fitting"]
 
@@ -74,7 +79,7 @@ def test_every_kind_is_planned_live_and_from_a_snapshot(cluster, plan, tmp_path,
 def test_half_of_a_native_pod_group_is_not_placed(cluster, plan):
     policy = {"schedulingPolicy": {"gang": {"minCount": 2}}}
     create(cluster, manifest("scheduling.k8s.io/v1beta1", "PodGroup", policy), "gang")
-    spec = template(60, schedulingGroup={"podGroupName": "w"})["spec"]
+    spec = template(120, schedulingGroup={"podGroupName": "w"})["spec"]
     for name in "ab":
         create(cluster, manifest("v1", "Pod", spec, name), "gang")
 

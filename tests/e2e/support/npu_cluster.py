@@ -49,7 +49,10 @@ def install_crd(plane, api_version, kind, *, scope="Namespaced", has_status=True
     version["subresources"] = {"status": {}} if has_status else {}
     names = {"kind": kind, "plural": plural}
     spec = {"group": group, "scope": scope, "names": names, "versions": [version]}
-    _create_crd(plane, {"metadata": {"name": f"{plural}.{group}"}, "spec": spec})
+    # A group under k8s.io needs this annotation.
+    approval = {"api-approved.kubernetes.io": "unapproved"}
+    metadata = {"name": f"{plural}.{group}", "annotations": approval}
+    _create_crd(plane, {"metadata": metadata, "spec": spec})
 
 
 def _create_crd(plane, crd):

@@ -16,6 +16,7 @@ import msgspec
 
 from springtide.base.verbosity import NullLogger, VerboseLogger
 from springtide.edge.cluster.errors import (
+    ApiServerError,
     ClusterError,
     ForbiddenError,
     NotServedError,
@@ -168,6 +169,10 @@ class _Lister:
             if resource.is_essential:
                 raise ForbiddenError(essential_message(resource, error)) from error
             return error
+        except ApiServerError as error:
+            if not resource.is_dispensable:
+                raise
+            return error
         self._progress(resource.name)
         return pages
 
@@ -193,6 +198,13 @@ def essential_message(resource: ApiResource, error: ForbiddenError) -> str:
     )
 
 
+def is_unserved(resource: ApiResource, outcome: object) -> bool:
+    """Return whether the server has failed to provide a resource that it should have."""
+    if isinstance(outcome, ApiServerError):
+        return resource.is_dispensable
+    return isinstance(outcome, NotServedError) and not resource.is_optional
+
+
 def _collect(
     connection: KubeConnection, resources: Sequence[ApiResource], outcomes: Sequence[_Outcome]
 ) -> ClusterDump:
@@ -210,9 +222,5 @@ def _collect(
         denied=tuple(
             resource for resource, outcome in pairs if isinstance(outcome, ForbiddenError)
         ),
-        unserved=tuple(
-            resource
-            for resource, outcome in pairs
-            if isinstance(outcome, NotServedError) and not resource.is_optional
-        ),
+        unserved=tuple(resource for resource, outcome in pairs if is_unserved(resource, outcome)),
     )

@@ -28,7 +28,7 @@ from springtide.edge.cluster.errors import (
 from springtide.edge.cluster.kinds import TypedResource, WatchScope, raw
 from springtide.edge.kube.connection import KubeConnection
 from springtide.edge.kube.discovery import ApiDiscovery
-from springtide.edge.kube.dump import ClusterDump, essential_message
+from springtide.edge.kube.dump import ClusterDump, essential_message, is_unserved
 from springtide.edge.kube.factory import machine_timing
 from springtide.edge.kube.informer import Informer
 from springtide.edge.kube.pagination import PAGE_OBJECTS
@@ -147,18 +147,17 @@ class ObjectMirror:
             if items is not None:
                 listed.append(resource)
                 sources += self.pages(resource, list(items))
-        unread = self.unread.items()
+        unserved = tuple(api for api, error in self.unread.items() if is_unserved(api, error))
+        denied = (
+            api for api, error in self.unread.items() if not isinstance(error, NotServedError)
+        )
         return ClusterDump(
             name=self._name,
             read_at_s=self.now_s(),
             sources=tuple(sources),
             listed=tuple(listed),
-            denied=tuple(api for api, error in unread if not isinstance(error, NotServedError)),
-            unserved=tuple(
-                api
-                for api, error in unread
-                if isinstance(error, NotServedError) and not api.is_optional
-            ),
+            denied=tuple(api for api in denied if api not in unserved),
+            unserved=unserved,
         )
 
     def pages(self, resource: ApiResource, items: Sequence[bytes]) -> list[InputSource]:
@@ -216,7 +215,8 @@ class ObjectMirror:
                 self._retried[resource], self.interrupted[resource] = informer, error
                 return error
             # No cache serves events, so their list may fail where all others work.
-            if resource.is_essential or not (is_unreadable or resource.kind == EVENTS.kind):
+            may_fail = resource.kind == EVENTS.kind or is_unserved(resource, error)
+            if resource.is_essential or not (is_unreadable or may_fail):
                 raise
             return error
         return informer

@@ -17,7 +17,7 @@ from springtide.model.gang import (
     VOLCANO_NAMESPACE,
     VOLCANO_STATUS_CONFIG_MAP,
 )
-from springtide.wire.k8s.kinds import API_KINDS, ApiKind
+from springtide.wire.k8s.kinds import API_KINDS, CUSTOM_KINDS, ApiKind
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAPS
 
 
@@ -26,6 +26,7 @@ class ApiResource(msgspec.Struct, frozen=True, kw_only=True):
 
     There is no result without a resource that `is_essential`. One that `is_optional` depends on a
     CRD or feature gate, so its absence is not reported. With a `namespace`, only that is listed.
+    One that `is_dispensable` is left out if its list fails, as while its conversion webhook is down.
     """
 
     kind: str
@@ -36,6 +37,7 @@ class ApiResource(msgspec.Struct, frozen=True, kw_only=True):
     field_selector: str = ""
     is_essential: bool = False
     is_optional: bool = False
+    is_dispensable: bool = False
     namespace: str = ""
 
     @property
@@ -59,7 +61,9 @@ HAMI_SELECTOR: Final = "app.kubernetes.io/component=hami-scheduler"
 
 def resources_of(kind: ApiKind) -> tuple[ApiResource, ...]:
     """Return the list requests for a kind."""
-    is_custom = "." in kind.group and not kind.group.endswith(".k8s.io")
+    is_custom = kind.key in CUSTOM_KINDS or (
+        "." in kind.group and not kind.group.endswith(".k8s.io")
+    )
     resource = ApiResource(
         kind=kind.name,
         plural=kind.plural or kind.name.lower() + ("es" if kind.name.endswith("s") else "s"),
@@ -67,6 +71,7 @@ def resources_of(kind: ApiKind) -> tuple[ApiResource, ...]:
         versions=kind.versions,
         is_essential=kind.listing == "essential",
         is_optional=is_custom or kind.is_gated,
+        is_dispensable=kind.key in CUSTOM_KINDS and kind.listing == "report",
     )
     if kind.name != "ConfigMap":
         return (resource,)

@@ -271,6 +271,16 @@ def test_persistent_server_errors_abort_the_dump(tmp_path: Path) -> None:
             read_from(server, tmp_path)
 
 
+def test_serving_kind_whose_conversion_webhook_is_down_is_left_out(tmp_path: Path) -> None:
+    with api_server(OBJECTS) as server:
+        server.scripted[PATHS["DynamoGraphDeployment"]] = [status(500, "conversion failed")] * 9
+
+        dump = read_from(server, tmp_path)
+
+    assert [resource.kind for resource in dump.unserved] == ["DynamoGraphDeployment"]
+    assert (dump.denied, len(decode(dump.sources).pods)) == ((), 1)
+
+
 def test_broken_connection_is_retried(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         server.scripted[PATHS["Node"]] = [ListReply(aborts=True)]

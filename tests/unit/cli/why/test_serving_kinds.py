@@ -55,6 +55,12 @@ def dynamo(image="app:1.8.0", **fields):
     return manifest("nvidia.com/v1beta1", "DynamoGraphDeployment", {"components": [component]})
 
 
+def disaggregated(*replicas):
+    group = {"leaderWorkerTemplate": {"workerTemplate": template(1)}}
+    roles = [{"name": f"r{i}", "spec": group | {"replicas": n}} for i, n in enumerate(replicas)]
+    return manifest("disaggregatedset.x-k8s.io/v1", "DisaggregatedSet", {"roles": roles})
+
+
 def cached(profile="", **spec):
     storage = {"nimCache": {"name": "cache", "profile": profile}}
     spec = {"image": {"repository": "app"}, "storage": storage, **spec}
@@ -157,6 +163,8 @@ NODE_PAIRS = {"parallelism": {"pipeline": 2}}
         (dynamo("app:latest"), dynamo("app:latest", runtimeVersionOverride="1.8.0"), "1.8.0"),
         (dynamo("app:1.8"), dynamo("host:5000/app:v1.8.0-rc.1@sha256:0a"), "1.8.0"),
         (dynamo(podTemplate=template(1, "server")), dynamo(), "called main"),
+        (dynamo(image=None), dynamo(), "no image"),
+        (disaggregated(0, 1), disaggregated(1, 1), "only some roles"),
         (
             NIM | {"spec": {"image": {}, "storage": {"emptyDir": {}}, "multiNode": NODE_PAIRS}},
             edit(NIM, "spec.multiNode", NODE_PAIRS),

@@ -625,6 +625,10 @@
   other_labels: [disaggregatedset., leaderworkerset.]
   operator: lws-controller
   ready_condition: Available
+  refusals:
+    - path: spec
+      when: [{path: roles.*.spec.replicas, unlike: "0"}, {path: roles.*.spec.replicas, unlike: "[1-9].*"}]
+      message: only some roles have 0 replicas; scale all of them to 0, or none
   unsupported:
     - {path: spec.placementPolicy.type, values: [ExclusiveSlice, ExclusiveTopology]}
     - path: spec.roles.*.metadata.annotations["leaderworkerset.sigs.k8s.io/exclusive-topology"]
@@ -809,6 +813,9 @@
     - path: spec.components.*.podTemplate.spec
       when: [{path: "containers[name=main]", values: [null]}]
       message: no container is called main; rename one
+    - path: spec.components.*.podTemplate.spec.containers[name=main]
+      when: [{path: image, values: [null]}]
+      message: it has no image; set one
 
 - group: sparkoperator.k8s.io
   kind: SparkApplication
