@@ -19,10 +19,11 @@ from springtide.apps.snapshot import SnapshotOptions, run
 from springtide.edge import files
 from springtide.wire import catalog
 from springtide.wire.documents import decode
-from springtide.wire.snapshot import Pseudonyms, anonymize_objects, redact_object, select_objects
+from springtide.wire.snapshot import Pseudonyms, anonymize_objects, redact_object
 from springtide.wire.snapshot.words import is_value
 from springtide.wire.source import InputSource
 from tests.support.fakes.clock import FirstRng, FixedClock
+from tests.support.snapshot_selection import selected_objects
 
 ROOT = Path(__file__).resolve().parents[2]
 EXAMPLES = sorted({path.parent for path in (ROOT / "examples").rglob("groups.yaml")})
@@ -169,10 +170,8 @@ def report(sources: Sequence[InputSource]) -> dict[str, Any]:
 
 def anonymized(sources: Sequence[InputSource]) -> tuple[bytes, Pseudonyms]:
     names = Pseudonyms(KEY, keeps_order=True)
-    objects = anonymize_objects(
-        [redact_object(obj) for obj in select_objects(sources).objects], names
-    )
-    document = {"apiVersion": "v1", "kind": "List", "items": objects}
+    objects = anonymize_objects([redact_object(obj) for obj in selected_objects(sources)], names)
+    document = {"apiVersion": "v1", "kind": "List", "items": list(objects)}
     return msgspec.json.encode(document), names
 
 
@@ -286,7 +285,7 @@ def test_anonymized_snapshot_gives_the_same_plan_under_pseudonyms(name: str) -> 
 def test_none_of_the_old_names_remains(name: str) -> None:
     old = {
         original
-        for obj in select_objects(INPUTS[name]).objects
+        for obj in selected_objects(INPUTS[name])
         # Plugin and model names in configurations are public.
         if obj.get("kind") not in {None, "KubeSchedulerConfiguration"}
         for original in names_in(obj)

@@ -87,7 +87,7 @@ def test_variable_holds_nothing_without_cards_or_with_a_request_or_in_a_daemon(c
 def test_snapshots_keep_only_whether_the_variable_names_cards(value):
     objects = cluster({"name": "TOKEN", "value": "secret"}, variable(value))
     redacted = [redact_object(item) for item in objects]
-    anonymized = anonymize_objects(redacted, Pseudonyms(b"key"))
+    anonymized = list(anonymize_objects(redacted, Pseudonyms(b"key")))
 
     for snapshot in (redacted, anonymized):
         assert (HELD in reasons(snapshot)) == (value != "void")

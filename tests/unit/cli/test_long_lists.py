@@ -8,6 +8,7 @@ from functools import partial
 
 import pytest
 
+from springtide.apps import snapshot
 from springtide.cli.prices import PriceFlags
 from springtide.edge import files
 from springtide.wire.documents import decode
@@ -76,6 +77,23 @@ def test_a_list_in_parts_is_decoded_like_the_whole(name, keeps_raws):
 
     assert parts[0].rest is not None
     assert outcome(parts, keeps_raws=keeps_raws) == outcome(whole, keeps_raws=keeps_raws)
+
+
+def saved(sources):
+    try:
+        return snapshot.run(sources, snapshot.SnapshotOptions())
+    except DocumentError as error:
+        return str(error)
+
+
+@pytest.mark.sampled
+@pytest.mark.parametrize("name", TEXTS)
+def test_a_list_in_parts_gives_the_snapshot_of_the_whole(name):
+    data = TEXTS[name].encode()
+    parts = files.read_lazily(["-"], io.BytesIO(data))
+    whole = files.read(["-"], io.BytesIO(data))
+
+    assert saved(parts) == saved(whole)
 
 
 @pytest.mark.exhaustive

@@ -5,7 +5,7 @@ The comparison needs no list of fields, so it also covers a field that the allow
 
 import re
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from typing import Final
 
 from springtide.model.pod import Pod
@@ -16,7 +16,7 @@ from springtide.state.checks.snapshot_losses import read_markers, snapshot_probl
 from springtide.state.evaluation import Demand, evaluate
 from springtide.state.registry import PlacementPolicies
 from springtide.state.timeline.steps import PodPrediction
-from springtide.wire.documents import decode
+from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.snapshot_marker import EVERYTHING, Losses
 from springtide.wire.source import InputSource
 
@@ -27,12 +27,11 @@ _TEXT_FUNCTION: Final = re.compile(
 )
 
 
-def find_losses(
-    sources: Sequence[InputSource], document: bytes, *, is_anonymized: bool
-) -> Losses | None:
-    """Return what the document has lost of its sources, or None. It keeps the order of pods."""
-    before, after = _evaluate(sources), _evaluate([InputSource("snapshot", document)])
-    if after is None:
+def find_losses(before: Findings | None, document: bytes, *, is_anonymized: bool) -> Losses | None:
+    """Return what the document has lost of its input, or None. It keeps the order of pods."""
+    try:
+        after = Findings(decode([InputSource("snapshot", document)]))
+    except Exception:  # noqa: BLE001 - a snapshot is how users report a crash
         # An input that cannot be read is no all-clear.
         return None
     if (
@@ -55,11 +54,10 @@ def find_losses(
     return Losses(version=1, pods=tuple(sorted(lost))) if lost else None
 
 
-class _Evaluation:
+class Findings:
     """What the reports find in one input: the obstacles and feasible nodes of each pod."""
 
-    def __init__(self, sources: Sequence[InputSource]) -> None:
-        decoded = decode(sources)
+    def __init__(self, decoded: DecodedInput) -> None:
         evaluation = evaluate(decoded, PlacementPolicies(), scope=None, demand=Demand.NONE)
         state, snapshot = evaluation.state, evaluation.state.snapshot
         self.pods = [pod for pod in (*decoded.pods, *decoded.manifests) if not pod.is_finished]
@@ -83,13 +81,6 @@ class _Evaluation:
             for pod_class in set(classes.values())
         }
         self.rows = {key: rows[pod_class] for key, pod_class in classes.items()}
-
-
-def _evaluate(sources: Sequence[InputSource]) -> _Evaluation | None:
-    try:
-        return _Evaluation(sources)
-    except Exception:  # noqa: BLE001 - a snapshot is how users report a crash
-        return None
 
 
 def _device_selectors(pod: Pod, devices: DraObjects) -> Iterator[str]:

@@ -1,45 +1,35 @@
 """Writes sources as one deterministic `List`, with one object per line.
 
-Input order is preserved, because a plan may depend on it.
+Input order is preserved, because a plan may depend on it. The objects are kept as text, and each
+step handles one at a time: as plain data, those of 1,000 nodes would take a gigabyte.
 """
 
-import re
-from collections.abc import Iterable, Mapping, Sequence
+import gc
+from collections.abc import Iterable, Iterator, Mapping
 from typing import Final
 
 import msgspec
 
-from springtide.apps.groups import resolve_groups
-from springtide.apps.snapshot.losses import find_losses
-from springtide.wire import priorities, snapshot_marker
-from springtide.wire.documents import DecodedInput, decode
-from springtide.wire.errors import InvalidDocumentError
+from springtide.apps.snapshot.losses import Findings, find_losses
+from springtide.apps.snapshot.original import OriginalInput
+from springtide.apps.snapshot.pools import PoolReplacement
+from springtide.wire import snapshot_marker
 from springtide.wire.gang_records import is_gang_status
-from springtide.wire.k8s import pool_kinds
-from springtide.wire.k8s.capacity_holds import pool_rules
-from springtide.wire.k8s.kinds import group_of
-from springtide.wire.origin import Origin
 from springtide.wire.snapshot import (
     Object,
+    ObjectList,
+    ObjectSelector,
     Pseudonyms,
+    Selection,
     anonymize_objects,
     redact_object,
-    select_objects,
 )
-from springtide.wire.snapshot.survey import texts
 from springtide.wire.source import InputSource
-
-_CLUSTER_API_OWNER: Final = ("metadata", "annotations", "cluster.x-k8s.io/owner-name")
 
 _LOSSES: Final = (
     "The snapshot lacks information on which some results depend. "
     "It records this, so those results are reported as incomplete."
 )
-
-_BEGIN: Final = b'{"apiVersion":"v1","kind":"List","items":[\n'
-_BETWEEN: Final = b",\n"
-_END: Final = b"\n]}\n"
-_ENCODER: Final = msgspec.json.Encoder(order="deterministic")
 
 
 class SnapshotOptions(msgspec.Struct, frozen=True, kw_only=True):
@@ -61,123 +51,81 @@ class SnapshotResult(msgspec.Struct, frozen=True, kw_only=True):
     notes: tuple[str, ...] = ()
 
 
-def run(sources: Sequence[InputSource], choices: SnapshotOptions) -> SnapshotResult:
-    """Build the snapshot. Raises a document error for malformed input."""
-    selection = select_objects(sources)
-    objects = [
-        redact_object(obj, keeps_arguments=choices.keeps_arguments)
-        for obj in selection.objects
-        if obj.get("kind") != snapshot_marker.KIND
-    ]
+def run(sources: Iterable[InputSource], choices: SnapshotOptions) -> SnapshotResult:
+    """Build the snapshot, reading each source once. Raises a document error for malformed input."""
+    # 1. Select and redact the objects, and note what the reports find in the input as it is.
+    objects, selection, before = _read(sources, choices)
+    _free_cycles()
     notes = selection.notes
+    # 2. Anonymise only now, because a pseudonym depends on the names in all objects.
     if choices.key is not None:
-        objects, assumptions = replace_pool_definitions(objects)
-        # The text of an event can hold anything, and its reason says little without it.
-        objects = [obj for obj in objects if obj.get("kind") != "Event"]
-        objects = [o for o in objects if not (o.get("kind") == "ConfigMap" and is_gang_status(o))]
+        names = Pseudonyms(choices.key, keeps_order=choices.keeps_order)
+        objects, assumptions = _anonymize(objects, names)
         notes += assumptions
-        objects = anonymize_objects(
-            objects, Pseudonyms(choices.key, keeps_order=choices.keeps_order)
-        )
-    data = _document([*objects, *selection.empty_lists])
+        _free_cycles()
+    count = len(objects)
+    for empty_list in selection.empty_lists:
+        objects.add(empty_list)
+    # 3. Record the findings that the snapshot does not reproduce.
     losses = (
         snapshot_marker.EVERYTHING
         if choices.is_partial
-        else find_losses(sources, data, is_anonymized=choices.key is not None)
+        else find_losses(before, objects.to_bytes(), is_anonymized=choices.key is not None)
     )
     if losses is not None:
-        data = _document([*objects, *selection.empty_lists, snapshot_marker.to_object(losses)])
+        objects.add(snapshot_marker.to_object(losses))
         notes += (_LOSSES,)
-    return SnapshotResult(data=data, objects=len(objects), left_out=selection.left_out, notes=notes)
+    return SnapshotResult(
+        data=objects.to_bytes(), objects=count, left_out=selection.left_out, notes=notes
+    )
 
 
-def _document(objects: Iterable[Mapping[str, object]]) -> bytes:
-    return _BEGIN + _BETWEEN.join(_ENCODER.encode(obj) for obj in objects) + _END
+def _read(
+    sources: Iterable[InputSource], choices: SnapshotOptions
+) -> tuple[ObjectList, Selection, Findings | None]:
+    # The anonymiser numbers the entries of a ConfigMap in the order in which they were written.
+    objects = ObjectList(sorts_keys=choices.key is None)
+
+    def keep(value: Object) -> None:
+        if value.get("kind") != snapshot_marker.KIND:
+            objects.add(redact_object(value, keeps_arguments=choices.keeps_arguments))
+
+    original = OriginalInput()
+    selector = ObjectSelector(keep, share=original.read)
+    selector.read(sources)
+    findings, time = original.finish()
+    if time is not None:
+        keep(time)
+    return objects, selector.finish(), findings
 
 
-def replace_pool_definitions(objects: Sequence[Object]) -> tuple[list[Object], tuple[str, ...]]:
-    """Replace pool definitions with discovered `NodeGroups`; also return the assumptions.
+def _anonymize(objects: ObjectList, names: Pseudonyms) -> tuple[ObjectList, tuple[str, ...]]:
+    """Return the anonymised objects, and the assumptions behind their node groups."""
+    replacement = PoolReplacement(objects)
+    _free_cycles()
+    anonymized = ObjectList(sorts_keys=True)
+    for value in anonymize_objects(_WithoutFreeText(replacement), names):
+        anonymized.add(value)
+    return anonymized, replacement.notes
 
-    Cloud providers link pools to nodes by the structure of names, which anonymisation destroys.
+
+def _free_cycles() -> None:
+    """Free what a step has left in reference cycles, such as a decoder with the whole cluster.
+
+    The command runs without automatic collection, so all of that is in the youngest generation.
     """
-    retained = [obj for obj in objects if not _defines_pools(obj)]
-    retained += filter(None, map(_disruption_rules, objects))
-    if not any(map(_depends_on_names, objects)):
-        return retained, ()
-    decoded = decode([InputSource("input", msgspec.json.encode(objects))])
-    if texts(retained, "groups", "name"):
-        resolved = resolve_groups(decoded)
-        return [_with_blockers(obj, resolved) for obj in retained], ()
-    # Imported late: it loads the planner.
-    from springtide.apps.groups.discovery import discover  # noqa: PLC0415
-
-    discovery = discover(decoded)
-    for problem in discovery.problems:
-        raise InvalidDocumentError(
-            problem.object, line=0, field=problem.field, reason=problem.message
-        )
-    resolved = resolve_groups(decoded)
-    retained = [_with_exact_priorities(obj, resolved) for obj in retained]
-    return [*retained, _with_blockers(discovery.document, resolved)], discovery.notes
+    gc.collect(0)
 
 
-def _with_exact_priorities(value: Object, resolved: DecodedInput) -> Object:
-    """List the groups of each priority, because a written group is matched by one name only."""
-    text = priorities.text_of(value)
-    if text is None or resolved.priorities is None:
-        return value
-    from springtide.state.group_names import group_priorities  # noqa: PLC0415 - loads the planner
+class _WithoutFreeText:
+    """The objects except for events and the gang scheduler's status, to iterate over."""
 
-    ranks = group_priorities(resolved.priorities, resolved.groups, resolved.nodes)
-    lines = []
-    for priority, _ in resolved.priorities.rules:
-        patterns = [f"^{re.escape(name)}$" for name in ranks if ranks[name] == priority]
-        lines.append(f"{priority}: {msgspec.json.encode(patterns).decode()}")
-    return {**value, "data": {**value["data"], priorities.KEY: "\n".join(lines) or text}}
+    def __init__(self, objects: Iterable[Object]) -> None:
+        self._objects = objects
 
-
-def _with_blockers(value: Object, resolved: DecodedInput) -> Object:
-    """Write into `NodeGroups` which groups cannot scale up, which only their pools show."""
-    if value.get("kind") != "NodeGroups" or not value.get("groups"):
-        return value
-    blockers: dict[str, Object] = {}
-    for group in resolved.groups:
-        if group.scale_up_blocked_by:
-            blockers[group.name] = {"scaleUpBlockedBy": group.scale_up_blocked_by}
-        if (status := resolved.scale_ups.get(group.name)) and status.failure:
-            blockers[group.name]["inBackoff"] = True
-    return {
-        **value,
-        "groups": [group | blockers.get(group["name"], {}) for group in value["groups"]],
-    }
-
-
-def _disruption_rules(value: Object) -> Object | None:
-    """Return a NodePool with only what restricts consolidation, which `NodeGroups` lacks."""
-    for _, rules in pool_rules([(str(value.get("kind")), value, Origin(source=""))]):
-        disruption = {"budgets": msgspec.json.decode(msgspec.json.encode(rules.budgets))}
-        if rules.only_when_empty:
-            disruption["consolidationPolicy"] = "WhenEmpty"
-        if rules.is_never:
-            disruption["consolidateAfter"] = "Never"
-        size = {} if rules.replicas is None else {"replicas": rules.replicas}
-        identity = {key: value.get(key) for key in ("apiVersion", "kind", "metadata")}
-        return {**identity, "spec": {"disruption": disruption, **size}}
-    return None
-
-
-def _defines_pools(value: Object) -> bool:
-    if "kind" not in value:
-        return any(pool_kinds.cloud_objects(value, Origin(source="input")))
-    group, kind = group_of(str(value.get("apiVersion"))), str(value.get("kind"))
-    return (
-        pool_kinds.is_autoscaler_status(value)
-        if kind == "ConfigMap"
-        else pool_kinds.is_pool_kind(group, kind)
-    )
-
-
-def _depends_on_names(value: Object) -> bool:
-    return _defines_pools(value) or bool(
-        priorities.text_of(value) or texts(value, *_CLUSTER_API_OWNER)
-    )
+    def __iter__(self) -> Iterator[Object]:
+        for value in self._objects:
+            kind = value.get("kind")
+            # The text of an event can hold anything, and its reason says little without it.
+            if kind != "Event" and not (kind == "ConfigMap" and is_gang_status(value)):
+                yield value

@@ -1,6 +1,7 @@
 """Writes YAML with PyYAML, which is slow to import."""
 
 from collections.abc import Mapping
+from functools import lru_cache
 from typing import Any
 
 import yaml
@@ -10,17 +11,21 @@ from springtide.wire.yaml_scalars import resolve_scalar
 
 
 def _represent_text(dumper: yaml.SafeDumper, text: str) -> yaml.ScalarNode:
-    style = None
+    return dumper.represent_scalar("tag:yaml.org,2002:str", text, _style(text))
+
+
+@lru_cache(maxsize=4096)
+def _style(text: str) -> str | None:
     if escape_lines(text) != text:
         # Only in double quotes do the escapes that `Terminal` writes keep their meaning.
-        style = '"'
-    elif "\n" in text:
+        return '"'
+    if "\n" in text:
         # A block that ends in blank lines would lose them at the end of the output.
-        style = "|" if text.strip() and not text.endswith("\n\n") else '"'
-    elif resolve_scalar(text) != text:
+        return "|" if text.strip() and not text.endswith("\n\n") else '"'
+    if resolve_scalar(text) != text:
         # kubectl reads more words as numbers or booleans than PyYAML does, such as 1e3 and y.
-        style = "'"
-    return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
+        return "'"
+    return None
 
 
 _Dumper: Any = type("_Dumper", (getattr(yaml, "CSafeDumper", yaml.SafeDumper),), {})

@@ -5,6 +5,7 @@ Device IDs are replaced within each plugin's format; quantities are preserved.
 
 import re
 from collections.abc import Callable, Mapping
+from functools import lru_cache
 from typing import Any, Final
 
 import msgspec
@@ -76,6 +77,7 @@ def _key(key: str, pseudonyms: Pseudonyms) -> str | None:
     return f"{prefix}{pseudonyms.model(chip)}{suffix}"
 
 
+@lru_cache(maxsize=4096)
 def _rule(key: str) -> Rewrite | None:
     for pattern, rewrite in _RULES:
         if pattern.fullmatch(key):

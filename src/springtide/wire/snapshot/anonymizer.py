@@ -4,8 +4,8 @@ A word gets the same pseudonym everywhere, so references and selectors still mat
 """
 
 import re
-from collections.abc import Callable, Container, Iterable, Iterator, Mapping, Sequence
-from functools import cache
+from collections.abc import Callable, Container, Iterable, Iterator, Mapping
+from functools import cache, lru_cache
 from typing import Any, Final
 
 import msgspec
@@ -32,7 +32,7 @@ from springtide.wire.snapshot.expressions import ExpressionAnonymizer
 from springtide.wire.snapshot.objects import Object
 from springtide.wire.snapshot.pseudonyms import Pseudonyms
 from springtide.wire.snapshot.survey import Survey, texts
-from springtide.wire.snapshot.words import is_amount, is_key_known
+from springtide.wire.snapshot.words import is_amount, is_key_known, word_set
 
 _QUOTA_PREFIX: Final = re.compile(r"((?:limits\.|requests\.)?)(.*)", re.DOTALL)
 _DEVICE_CLASS: Final = "deviceclass.resource.kubernetes.io/"
@@ -46,6 +46,10 @@ _ID_RANGES: Final = re.compile(r"[0-9/,-]*")
 _BLOCKED: Final = "the reason was removed by anonymising"
 _PLACEHOLDER_SCHEME: Final = "nobody://"
 _PROFILE_ATTRIBUTES: Final = ("instanceType", "minor", "strategy")
+_NAME_SUFFIXES: Final = tuple(
+    word_set("name Name namespace namespaces Names queue Queue parent cohort")
+)
+_RECENT_TEXTS_MAX: Final = 4096
 
 
 class LabelAnonymizer:
@@ -54,8 +58,9 @@ class LabelAnonymizer:
     def __init__(self, pseudonyms: Pseudonyms, compared_keys: Container[str]) -> None:
         self._pseudonyms = pseudonyms
         self._compared_keys = compared_keys
+        self.key = lru_cache(_RECENT_TEXTS_MAX)(self._key)
 
-    def key(self, key: str) -> str:
+    def _key(self, key: str) -> str:
         """Return a label key, a resource name or the entry of a quota."""
         prefix, name = _QUOTA_PREFIX.findall(key)[0]
         if name.startswith(_DEVICE_CLASS):
@@ -94,12 +99,17 @@ def _instance_words() -> frozenset[str]:
     return frozenset({*attributes, *_CAPACITY_TYPES})
 
 
-def anonymize_objects(objects: Sequence[Object], names: Pseudonyms) -> list[Object]:
-    """Return the objects with only allowed fields and words."""
+def _is_flat(value: Object) -> bool:
+    return not any(isinstance(item, dict | list) for item in value.values())
+
+
+def anonymize_objects(objects: Iterable[Object], names: Pseudonyms) -> Iterator[Object]:
+    """Return the objects with only allowed fields and words. They are iterated over twice."""
+    assert not isinstance(objects, Iterator)
     survey = Survey(objects)
     survey.assign(names)
     anonymizer = _Anonymizer(names, survey)
-    return [anonymizer.rewrite(obj) for obj in objects]
+    return map(anonymizer.rewrite, objects)
 
 
 class _Anonymizer:
@@ -141,6 +151,8 @@ class _Anonymizer:
             ("podsetSliceRequiredTopologyConstraints", "topology"): self._labels.key,
             ("regexMatch", "pattern"): self._node_pattern,
         }
+        # The pods of a workload repeat most of their texts.
+        self._text = lru_cache(_RECENT_TEXTS_MAX)(self._rewrite_text)
 
     def rewrite(self, value: Object) -> Object:
         """Return one anonymised object."""
@@ -163,7 +175,7 @@ class _Anonymizer:
             elif name == "env":
                 if exposes_devices(item):
                     result[name] = [dict(REDACTED_ENTRY)]
-            elif (field, name) == ("ports", "name"):
+            elif field == "ports" and name == "name":
                 # A pseudonym is too long for the name of a port.
                 continue
             elif name in fields.ALLOWED:
@@ -172,21 +184,7 @@ class _Anonymizer:
 
     def _value(self, value: Any, field: str, parent: str) -> Any:
         if isinstance(value, str):
-            is_name = field.endswith(
-                (
-                    "name",
-                    "Name",
-                    "namespace",
-                    "namespaces",
-                    "Names",
-                    "queue",
-                    "Queue",
-                    "parent",
-                    "cohort",
-                )
-            )
-            rule = self._rules.get(field, self._pseudonyms.text if is_name else self._enumerated)
-            return self._rules.get((parent, field), rule)(value)
+            return self._text(value, field, parent)
         if isinstance(value, list):
             return [
                 self._map(item, field)
@@ -195,6 +193,11 @@ class _Anonymizer:
                 for item in value
             ]
         return self._nested(value, field, parent) if isinstance(value, dict) else value
+
+    def _rewrite_text(self, text: str, field: str, parent: str) -> str:
+        default = self._pseudonyms.text if field.endswith(_NAME_SUFFIXES) else self._enumerated
+        rule = self._rules.get((parent, field)) or self._rules.get(field, default)
+        return rule(text)
 
     def _nested(self, value: Object, field: str, parent: str) -> Object:
         """Return a map inside an object; its keys may be fields or user text."""
@@ -261,8 +264,7 @@ class _Anonymizer:
     def _key_rule(self, value: Object, field: str, parent: str) -> Callable[[str], str] | None:
         if (parent, field) == ("capacity", "requests"):
             return self._cel.attribute
-        is_flat = not any(isinstance(item, dict | list) for item in value.values())
-        if field in fields.QUANTITIES and is_flat and "gpuType" not in value:
+        if field in fields.QUANTITIES and _is_flat(value) and "gpuType" not in value:
             return self._labels.key
         if field in fields.ATTRIBUTES and "requests" not in value:
             return self._cel.attribute
@@ -322,7 +324,7 @@ class _Anonymizer:
                 entries[key] = text
                 continue
             if key == VOLCANO_CONFIG_KEY:
-                if texts(value, "metadata", "name") == [GANG_CONFIG_MAP]:
+                if texts(value, "metadata", "name") == (GANG_CONFIG_MAP,):
                     result["metadata"]["name"] = GANG_CONFIG_MAP
                 entries[key] = npu_reports.anonymize_volcano_config(
                     str(text), self._pseudonyms, self._labels.key

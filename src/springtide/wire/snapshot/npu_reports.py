@@ -64,7 +64,7 @@ def anonymize_volcano_config(
     arguments: Object = {}
     for section in select(documents, "configurations"):
         for block in select(section, "arguments"):
-            if texts(section, "name") == ["init-params"] and isinstance(block, dict):
+            if texts(section, "name") == ("init-params",) and isinstance(block, dict):
                 arguments |= block
     parameters = {}
     for key in sorted(arguments.keys() & _PARAMETERS):

@@ -5,7 +5,7 @@ planning reads, and ServiceAccounts only their identity. Of the Events, those th
 """
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from typing import Any, Final, TypeAlias
 
@@ -17,6 +17,7 @@ from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.configurations import embedded_configs, is_device_config
 from springtide.wire.custom_resources import GROUP, KINDS
 from springtide.wire.gang_records import is_gang_status
+from springtide.wire.json_errors import DECODE_ERRORS
 from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.api_resources import RESOURCES
 from springtide.wire.k8s.input_events import KILLING, UNHEALTHY, read_event
@@ -41,53 +42,112 @@ _LISTABLE: Final = {
 }
 
 
-class SelectedObjects(msgspec.Struct, frozen=True, kw_only=True):
-    """The selected objects in input order, and the number omitted by kind.
+class _RawList(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    api_version: Any = None
+    kind: str
+    items: list[msgspec.Raw]
+
+
+_RAW_ITEMS: Final = msgspec.json.Decoder(_RawList | list[msgspec.Raw])
+
+
+class Selection(msgspec.Struct, frozen=True, kw_only=True):
+    """What a selector has found besides the objects, such as the number omitted by kind.
 
     `empty_lists` has a typed list for each kind that was listed in full.
     """
 
-    objects: tuple[Object, ...]
     empty_lists: tuple[Object, ...] = ()
     left_out: dict[str, int]
     notes: tuple[str, ...] = ()
 
 
-def select_objects(sources: Sequence[InputSource]) -> SelectedObjects:
-    """Return the objects of all sources, or raise MalformedDocumentError."""
-    omitted: Counter[str] = Counter()
-    objects: list[Object] = []
-    listed_kinds: dict[tuple[str, str], None] = {}
-    links: dict[str, Object] = {}
+class ObjectSelector:
+    """Passes the selected objects to `keep` in input order. Only one is plain data at a time.
 
-    def consume(data: bytes, origin: Origin) -> None:
-        value = load(data, origin)
-        for document in value if isinstance(value, list) else [value]:
-            for item in _items(document, listed_kinds):
-                if pools := _cloud_pools(item, origin):
-                    objects.extend(pools)
-                elif (selected := _select(item)) is None:
-                    omitted[_kind(item) or NO_KIND] += 1
-                    links.update(_identity(item))
-                else:
-                    objects.append(selected)
+    A long file can be read only once, so `share` gets each source that was read, or else its parts.
+    """
 
-    reader = DocumentReader(consume)
-    reader.read_completely(sources)
-    # The owners of what is kept give jobs their names. This loop also visits those that it adds.
-    for kept in objects:
+    def __init__(
+        self, keep: Callable[[Object], None], share: Callable[[InputSource], None] = lambda _: None
+    ) -> None:
+        self._keep = keep
+        self._share = share
+        self._reader = DocumentReader(self._consume)
+        self._is_in_parts = False
+        self._omitted: Counter[str] = Counter()
+        self._listed_kinds: dict[tuple[str, str], None] = {}
+        self._identities: dict[str, Object] = {}
+        self._owner_uids: list[str] = []
+
+    def read(self, sources: Iterable[InputSource]) -> None:
+        """Select from the sources, or raise a DocumentError."""
+        for source in sources:
+            self._is_in_parts = source.rest is not None
+            self._reader.read((source,))
+            if not self._is_in_parts:
+                self._share(source)
+
+    def finish(self) -> Selection:
+        """Keep the omitted owners of what was kept. Raises a DocumentError if input was skipped."""
+        self._reader.read_completely(())
+        # The owners give jobs their names. This loop also visits the owners of those that it adds.
+        for uid in self._owner_uids:
+            if uid in self._identities:
+                self._add(self._identities.pop(uid))
+        return Selection(
+            empty_lists=tuple(
+                {"apiVersion": version, "kind": f"{kind}List", "items": []}
+                for version, kind in self._listed_kinds
+            ),
+            left_out=dict(sorted(self._omitted.items())),
+            notes=self._reader.notes,
+        )
+
+    def _consume(self, data: bytes, origin: Origin) -> None:
+        for document in _load_singly(data, origin):
+            for item in _items(document, self._listed_kinds):
+                self._add_item(item, origin)
+        if self._is_in_parts:
+            self._share(InputSource(origin.source, data, is_discovered=origin.is_discovered))
+
+    def _add_item(self, item: object, origin: Origin) -> None:
+        if pools := _cloud_pools(item, origin):
+            for pool in pools:
+                self._add(pool)
+        elif (selected := _select(item)) is None:
+            self._omitted[_kind(item) or NO_KIND] += 1
+            self._identities.update(_identity(item))
+        else:
+            self._add(selected)
+
+    def _add(self, value: Object) -> None:
         with suppress(KeyError, TypeError):
-            owners = [owner["uid"] for owner in kept["metadata"]["ownerReferences"]]
-            objects += [links.pop(uid) for uid in owners if uid in links]
-    return SelectedObjects(
-        objects=tuple(objects),
-        empty_lists=tuple(
-            {"apiVersion": version, "kind": f"{kind}List", "items": []}
-            for version, kind in listed_kinds
-        ),
-        left_out=dict(sorted(omitted.items())),
-        notes=reader.notes,
-    )
+            uids = [owner["uid"] for owner in value["metadata"]["ownerReferences"]]
+            self._owner_uids += [uid for uid in uids if isinstance(uid, str)]
+        self._keep(value)
+
+
+def _load_singly(data: bytes, origin: Origin) -> Iterator[object]:
+    """Yield a document as plain data: an array by its entries, and a list as lists of one item."""
+    try:
+        raw = _RAW_ITEMS.decode(data)
+    except msgspec.ValidationError:
+        raw = None
+    try:
+        if isinstance(raw, list):
+            for entry in raw:
+                yield load(bytes(entry), origin)
+        elif raw is not None and raw.items and raw.kind.endswith("List"):
+            type_meta = {"apiVersion": raw.api_version, "kind": raw.kind}
+            for item in raw.items:
+                yield {**type_meta, "items": [load(bytes(item), origin)]}
+        else:
+            yield load(data, origin)
+    except DECODE_ERRORS:
+        # Raises the error again, with its offset in the document rather than in the item.
+        load(data, origin)
+        raise
 
 
 def _items(value: object, listed_kinds: dict[tuple[str, str], None]) -> Iterator[object]:

@@ -28,8 +28,13 @@ _CONTAINER_FIELDS: Final = frozenset(
     {"livenessProbe", "readinessProbe", "startupProbe", "lifecycle"}
 )
 _ARGUMENTS: Final = frozenset({"command", "args"})
+_CONTAINER_LISTS: Final = _ARGUMENTS | {"env"}
+_CONTAINER_PROBES: Final = frozenset({"livenessProbe", "readinessProbe"})
+_CONTAINER_SIGNS: Final = _CONTAINER_LISTS | _CONTAINER_PROBES
 # Parameters that classes and volumes pass to drivers.
 _DRIVER_FIELDS: Final = frozenset({"parameters", "volumeAttributes"})
+_REMOVED: Final = _ANYWHERE | _DRIVER_FIELDS
+_COLLECTIONS: Final = (dict, list)
 # Their specs have settings of every sort, in which no list could name all secrets.
 _OPEN_KINDS: Final = {
     kind for row in TABLE if row.listing != "queued" for kind in (row.kind, *row.runtimes)
@@ -60,11 +65,13 @@ def _read_fields(value: Any, field: str) -> Any:
 
 
 def _redact_fields(value: Object, keeps_arguments: bool) -> Object:  # noqa: FBT001  handed down
-    kept = {
-        key: _redact_value(item, key, keeps_arguments)
-        for key, item in value.items()
-        if (key not in _ANYWHERE and key not in _DRIVER_FIELDS) or _is_on_claim(key, item)
-    }
+    kept = {}
+    for key, item in value.items():
+        if key in _REMOVED and not _is_on_claim(key, item):
+            continue
+        # Most values are scalars, for which a call would cost more than all else.
+        is_nested = isinstance(item, _COLLECTIONS)
+        kept[key] = _redact_value(item, key, keeps_arguments) if is_nested else item
     if "userData" in value and (setting := sharing_setting(value["userData"])):
         kept["userData"] = setting
     return kept
@@ -88,15 +95,15 @@ def _redact_value(value: Any, field: str, keeps_arguments: bool) -> Any:  # noqa
     # Keys of labels and ConfigMap data are user text, not field names.
     if field in {"labels", "matchLabels", "data"}:
         return value
-    return _map(value, keeps_arguments)
-
-
-def _map(value: Object, keeps_arguments: bool) -> Any:  # noqa: FBT001  handed down
-    """Trim a map; custom workloads embed containers under field names of their own."""
-    has_lists = any(isinstance(value.get(key), list) for key in ("env", "command", "args"))
-    if has_lists or "readinessProbe" in value or "livenessProbe" in value:
+    if not _CONTAINER_SIGNS.isdisjoint(value) and _is_container(value):
         return _container(value, keeps_arguments)
     return _redact_fields(value, keeps_arguments)
+
+
+def _is_container(value: Object) -> bool:
+    """Custom workloads embed containers under field names of their own."""
+    has_lists = any(isinstance(value.get(key), list) for key in _CONTAINER_LISTS)
+    return has_lists or not _CONTAINER_PROBES.isdisjoint(value)
 
 
 def _container(value: Any, keeps_arguments: bool) -> Any:  # noqa: FBT001  handed down

@@ -1,8 +1,10 @@
 """The first pass of anonymisation: finds the names and the relations that must survive it."""
 
 import re
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
+
+import msgspec
 
 from springtide.model.pod import Owner
 from springtide.model.workload import HASH_LABEL
@@ -19,108 +21,164 @@ _PREFIXES: Final = {
     "NodeGroups": "groups", "DeviceProfile": "profile",
 }  # fmt: skip
 _ACCELERATOR_DRIVER: Final = re.compile(r"[gnt]pu\.")
+_COLLECTIONS: Final = (dict, list)
+_NAME_SUFFIXES: Final = ("name", "Name", "namespace", "values")
 
 
-def select(value: object, *path: str) -> Iterator[object]:
-    """Yield the values at a path, entering every list on the way; the object may be malformed."""
+def select(value: object, *path: str) -> list[object]:
+    """Return the values at a path, entering every list on the way; the object may be malformed."""
+    for depth, key in enumerate(path):
+        if isinstance(value, list):
+            return [found for item in value for found in select(item, *path[depth:])]
+        if not isinstance(value, dict) or key not in value:
+            return []
+        value = value[key]
     if isinstance(value, list):
-        for item in value:
-            yield from select(item, *path)
-    elif not path:
-        yield value
-    elif isinstance(value, dict) and path[0] in value:
-        yield from select(value[path[0]], *path[1:])
+        return [found for item in value for found in select(item)]
+    return [value]
 
 
-def texts(value: object, *path: str) -> list[str]:
+def texts(value: object, *path: str) -> tuple[str, ...]:
     """Return the strings at a path."""
-    return [item for item in select(value, *path) if isinstance(item, str)]
+    return tuple(item for item in select(value, *path) if isinstance(item, str))
+
+
+class _Outline(msgspec.Struct, frozen=True, kw_only=True):
+    """The names in one object. A malformed object may have any number of each."""
+
+    kind: str
+    names: tuple[str, ...]
+    namespaces: tuple[str, ...]
+    node_names: tuple[str, ...]
+    groups: tuple[str, ...]
+    provider_ids: tuple[str, ...]
+    drivers: tuple[str, ...]
+    owners: tuple[str, ...]
+    owner_kinds: tuple[str, ...]
+    template_hashes: tuple[str, ...]
+    uids: tuple[str, ...]
+    claim_templates: tuple[str, ...]
+    ephemeral_volumes: tuple[tuple[str, ...], ...]
+
+
+def _outline(value: Object) -> _Outline:
+    metadata, spec = value.get("metadata"), value.get("spec")
+    references = select(metadata, "ownerReferences")
+    volumes = [volume for volume in select(spec, "volumes") if isinstance(volume, dict)]
+    return _Outline(
+        kind=str(value.get("kind")),
+        names=texts(metadata, "name"),
+        namespaces=texts(metadata, "namespace"),
+        node_names=texts(spec, "nodeName"),
+        groups=texts(value, "groups", "name"),
+        provider_ids=texts(spec, "providerID"),
+        drivers=texts(spec, "driver"),
+        owners=texts(references, "name"),
+        owner_kinds=texts(references, "kind"),
+        template_hashes=texts(metadata, "labels", HASH_LABEL),
+        uids=texts(references, "uid") + texts(metadata, "uid"),
+        claim_templates=texts(spec, "volumeClaimTemplates", "metadata", "name"),
+        ephemeral_volumes=tuple(texts(item, "name") for item in volumes if "ephemeral" in item),
+    )
 
 
 class Survey:
     """What the objects contain, as far as one object's anonymisation depends on the others."""
 
-    def __init__(self, objects: Sequence[Object]) -> None:
-        self._objects = list(objects)
+    def __init__(self, objects: Iterable[Object]) -> None:
+        self._outlines: list[_Outline] = []
         self._names: set[str] = set()
         self.attributes: set[str] = set()
         self.compared_keys: set[str] = set()
-        self.provider_ids = sorted(set(texts(self._objects, "spec", "providerID")))
-        nodes = [obj for obj in self._objects if obj.get("kind") == "Node"]
-        self.nodes = texts(nodes, "metadata", "name")
-        self.groups = texts(self._objects, "groups", "name")
-        self._visit(self._objects, "")
+        for value in objects:
+            self._outlines.append(_outline(value))
+            self._visit(value, "")
+        self.provider_ids = sorted({id_ for item in self._outlines for id_ in item.provider_ids})
+        self.nodes = list(self._names_of("Node"))
+        self.groups = [group for item in self._outlines for group in item.groups]
 
     def assign(self, pseudonyms: Pseudonyms) -> None:
         """Assign the pseudonyms that depend on the kind of an object or on other names."""
-        pods = [obj for obj in self._objects if obj.get("kind") == "Pod"]
-        pseudonyms.rank(self._names, pods=set(texts(pods, "metadata", "name")))
-        _derive_autopilot_names(self._objects, pseudonyms)
-        for obj in self._objects:
-            for name in texts(obj, "metadata", "name"):
-                pseudonyms.register(name, _PREFIXES.get(str(obj.get("kind")), "object"))
-            for name in texts(obj, "metadata", "namespace"):
+        pseudonyms.rank(self._names, pods=set(self._names_of("Pod")))
+        _derive_autopilot_names(self.nodes, pseudonyms)
+        for outline in self._outlines:
+            for name in outline.names:
+                pseudonyms.register(name, _PREFIXES.get(outline.kind, "object"))
+            for name in outline.namespaces:
                 pseudonyms.register(name, "ns")
-            for name in texts(obj, "spec", "nodeName"):
+            for name in outline.node_names:
                 pseudonyms.register(name, "node")
-            for name in texts(obj, "groups", "name"):
+            for name in outline.groups:
                 pseudonyms.register(name, "group")
-        for driver in texts(self._objects, "spec", "driver"):
-            if prefix := _ACCELERATOR_DRIVER.match(driver):
-                pseudonyms.derive(driver, prefix[0] + pseudonyms.identifier(driver))
-        for obj in self._objects:
-            _derive_generated_names(obj, pseudonyms)
-        _derive_ordinal_names(self._objects, pseudonyms)
+        for outline in self._outlines:
+            for driver in outline.drivers:
+                if prefix := _ACCELERATOR_DRIVER.match(driver):
+                    pseudonyms.derive(driver, prefix[0] + pseudonyms.identifier(driver))
+        for outline in self._outlines:
+            _derive_generated_names(outline, pseudonyms)
+        _derive_ordinal_names(self._outlines, pseudonyms)
+
+    def _names_of(self, kind: str) -> Iterator[str]:
+        for outline in self._outlines:
+            if outline.kind == kind:
+                yield from outline.names
 
     def _visit(self, value: object, field: str) -> None:
-        if isinstance(value, list):
+        if isinstance(value, dict):
+            self._visit_map(value, field)
+        elif isinstance(value, list):
             for item in value:
                 self._visit(item, field)
-        elif isinstance(value, dict):
-            if value.get("operator") in ("Gt", "Lt", "Gte", "Lte"):
-                self.compared_keys.update(texts(value, "key"))
-            for key, item in value.items():
-                if field in ATTRIBUTES and isinstance(item, dict):
-                    self.attributes.add(key.rpartition("/")[2])
-                self._visit(item, "name" if field in {"labels", "annotations"} else key)
-        elif isinstance(value, str) and field.endswith(("name", "Name", "namespace", "values")):
+        elif isinstance(value, str) and field.endswith(_NAME_SUFFIXES):
             self._names.add(value)
 
+    def _visit_map(self, value: Object, field: str) -> None:
+        if "operator" in value and value["operator"] in ("Gt", "Lt", "Gte", "Lte"):
+            self.compared_keys.update(texts(value, "key"))
+        has_only_names = field in {"labels", "annotations"}
+        for key, item in value.items():
+            if isinstance(item, str):
+                if has_only_names or key.endswith(_NAME_SUFFIXES):
+                    self._names.add(item)
+            elif isinstance(item, _COLLECTIONS):
+                if field in ATTRIBUTES and isinstance(item, dict):
+                    self.attributes.add(key.rpartition("/")[2])
+                self._visit(item, "name" if has_only_names else key)
 
-def _derive_autopilot_names(objects: Sequence[Object], pseudonyms: Pseudonyms) -> None:
+
+def _derive_autopilot_names(nodes: Sequence[str], pseudonyms: Pseudonyms) -> None:
     """Keep the prefix of node names by which GKE Autopilot is recognized."""
-    for name in texts([obj for obj in objects if obj.get("kind") == "Node"], "metadata", "name"):
+    for name in nodes:
         if name.startswith(AUTOPILOT_NODE_PREFIX):
             pseudonyms.derive(name, AUTOPILOT_NODE_PREFIX + pseudonyms.name(name, "node"))
 
 
-def _derive_ordinal_names(objects: Sequence[Object], pseudonyms: Pseudonyms) -> None:
+def _derive_ordinal_names(outlines: Sequence[_Outline], pseudonyms: Pseudonyms) -> None:
     """Keep the names of a StatefulSet's pods and claims, by which it finds those that exist."""
     stems: dict[str, tuple[str, ...]] = {}
-    for value in objects:
-        if value.get("kind") == "StatefulSet":
-            for name in texts(value, "metadata", "name"):
+    for outline in outlines:
+        if outline.kind == "StatefulSet":
+            for name in outline.names:
                 stems[name] = (name,)
-                claims = texts(value, "spec", "volumeClaimTemplates", "metadata", "name")
-                stems |= {f"{claim}-{name}": (claim, name) for claim in claims}
-    for name in texts(list(objects), "metadata", "name") if stems else ():
-        stem, _, ordinal = name.rpartition("-")
-        if stem in stems and ordinal.isdecimal():
-            pseudonyms.join(*stems[stem], ordinal)
+                stems |= {f"{claim}-{name}": (claim, name) for claim in outline.claim_templates}
+    for outline in outlines:
+        for name in outline.names:
+            stem, _, ordinal = name.rpartition("-")
+            if stem in stems and ordinal.isdecimal():
+                pseudonyms.join(*stems[stem], ordinal)
 
 
-def _derive_generated_names(value: Object, pseudonyms: Pseudonyms) -> None:
+def _derive_generated_names(outline: _Outline, pseudonyms: Pseudonyms) -> None:
     """Keep the form of names that controllers build from other names."""
-    for owner in texts(value, "metadata", "ownerReferences", "name"):
-        for kind in CLUSTER_KINDS.intersection(texts(value, "metadata", "ownerReferences", "kind")):
+    for owner in outline.owners:
+        for kind in CLUSTER_KINDS.intersection(outline.owner_kinds):
             for _, name in implied_owners(Owner(kind=kind, name=owner, uid=""), {}):
                 parent = pseudonyms.text(name)
                 pseudonyms.derive(owner, f"{parent}-{pseudonyms.identifier(owner)[-5:]}")
-        for suffix in texts(value, "metadata", "labels", HASH_LABEL):
+        for suffix in outline.template_hashes:
             if owner.endswith(f"-{suffix}"):
                 pseudonyms.join(owner.removesuffix(f"-{suffix}"), suffix)
-    for uid in texts(value, "metadata", "ownerReferences", "uid") + texts(value, "metadata", "uid"):
+    for uid in outline.uids:
         pseudonyms.derive(f"podgroup-{uid}", f"podgroup-{pseudonyms.uid(uid)}")
-    for volume in select(value, "spec", "volumes"):
-        if isinstance(volume, dict) and "ephemeral" in volume:
-            pseudonyms.join(*texts(value, "metadata", "name"), *texts(volume, "name"))
+    for volume_names in outline.ephemeral_volumes:
+        pseudonyms.join(*outline.names, *volume_names)

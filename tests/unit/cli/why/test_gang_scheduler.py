@@ -324,7 +324,7 @@ def test_a_new_job_waits_for_terminating_pods_rather_than_for_a_new_node(reports
 def test_a_later_job_does_not_start_on_a_held_node(tmp_path, capsys, reason, is_anonymized):
     objects = peak("ab", "ab", reason)
     if is_anonymized:
-        objects = anonymize_objects(objects, Pseudonyms(b"key"))
+        objects = list(anonymize_objects(objects, Pseudonyms(b"key")))
 
     job = Reports(tmp_path, capsys).job([*objects, new_job(priority=1)], "job/new")
 

@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 
 from springtide.edge import files
-from springtide.wire.snapshot import Pseudonyms, anonymize_objects, select_objects
+from springtide.wire.snapshot import Pseudonyms, anonymize_objects
+from tests.support.snapshot_selection import selected_objects
 
 ROOT = Path(__file__).resolve().parents[4]
 FOLDERS = sorted({path.parent for path in (ROOT / "examples").rglob("groups.yaml")})
@@ -19,7 +20,7 @@ KEY = b"key"
 
 
 def anonymized(*objects: Any) -> list[Any]:
-    return anonymize_objects(objects, Pseudonyms(KEY))
+    return list(anonymize_objects(objects, Pseudonyms(KEY)))
 
 
 def labelled(**labels: str) -> dict[str, Any]:
@@ -264,7 +265,7 @@ def put(value: Any, path: tuple[Any, ...], text: str) -> Any:
 @pytest.mark.parametrize("private", ["Acme7", "acme.k8s.io/gpu"])
 @pytest.mark.exhaustive
 def test_private_string_leaks_from_no_field(folder: Path, private: str, sample) -> None:
-    objects = select_objects(files.read([str(folder)], stdin=io.BytesIO())).objects
+    objects = selected_objects(files.read([str(folder)], stdin=io.BytesIO()))
 
     leaks = [
         (obj.get("kind"), path)

@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from springtide.wire.errors import MalformedDocumentError
-from springtide.wire.snapshot import select_objects
 from springtide.wire.source import InputSource
+from tests.support.snapshot_selection import select, selected_objects
 
 NODE = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}}
 POD = {"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}}
@@ -21,24 +21,24 @@ def test_documents_and_lists_are_flattened_in_order() -> None:
     inner = {"apiVersion": "v1", "kind": "List", "items": [POD]}
     document = {"apiVersion": "v1", "kind": "List", "items": [NODE, inner]}
 
-    selected = select_objects(
+    objects = selected_objects(
         [source(document, POD), InputSource("b.yaml", b"kind: Pod\n---\nkind: Node\n")]
     )
 
-    kinds = [obj["kind"] for obj in selected.objects]
+    kinds = [obj["kind"] for obj in objects]
     assert kinds == ["Node", "Pod", "Pod", "Pod", "Node"]
 
 
 def test_items_of_a_typed_list_get_their_kind_back() -> None:
     typed_list = {"apiVersion": "apps/v1", "kind": "DaemonSetList", "items": [{"metadata": {}}]}
 
-    (obj,) = select_objects([source(typed_list)]).objects
+    (obj,) = selected_objects([source(typed_list)])
 
     assert (obj["apiVersion"], obj["kind"]) == ("apps/v1", "DaemonSet")
 
 
 def test_a_flow_map_in_a_yaml_file_is_yaml() -> None:
-    (obj,) = select_objects([InputSource("a.yaml", b"{kind: Pod, apiVersion: v1}")]).objects
+    (obj,) = selected_objects([InputSource("a.yaml", b"{kind: Pod, apiVersion: v1}")])
 
     assert obj["kind"] == "Pod"
 
@@ -48,10 +48,10 @@ def test_irrelevant_kinds_are_counted_and_omitted() -> None:
     event = {"apiVersion": "v1", "kind": "Event"}
     foreign = {"apiVersion": "example.com/v1", "kind": "Node"}
 
-    selected = select_objects([source(secret, NODE, event, event, foreign, {"a": 1})])
+    objects, selection = select([source(secret, NODE, event, event, foreign, {"a": 1})])
 
-    assert selected.objects == (NODE,)
-    assert selected.left_out == {"Event": 2, "Node": 1, "Secret": 1, "objects without a kind": 1}
+    assert objects == [NODE]
+    assert selection.left_out == {"Event": 2, "Node": 1, "Secret": 1, "objects without a kind": 1}
 
 
 def test_of_a_config_map_only_configurations_stay() -> None:
@@ -64,11 +64,11 @@ def test_of_a_config_map_only_configurations_stay() -> None:
     }
     other = {**config, "data": {"password": "secret"}}
 
-    selected = select_objects([source(config, other)])
+    objects, selection = select([source(config, other)])
 
-    assert [obj["data"] for obj in selected.objects] == [{"device-config.yaml": "nvidia: {}"}]
-    assert "binaryData" not in selected.objects[0]
-    assert selected.left_out == {"ConfigMap": 1}
+    assert [obj["data"] for obj in objects] == [{"device-config.yaml": "nvidia: {}"}]
+    assert "binaryData" not in objects[0]
+    assert selection.left_out == {"ConfigMap": 1}
 
 
 def test_configurations_and_our_own_documents_stay() -> None:
@@ -80,11 +80,18 @@ def test_configurations_and_our_own_documents_stay() -> None:
         {"apiVersion": "resource.k8s.io/v1beta1", "kind": "ResourceSlice"},
     ]
 
-    selected = select_objects([source(*documents)])
+    objects = selected_objects([source(*documents)])
 
-    assert list(selected.objects) == documents
+    assert objects == documents
 
 
 def test_malformed_document_is_reported_with_its_line() -> None:
     with pytest.raises(MalformedDocumentError, match=r"file\.json, line 2: "):
-        select_objects([InputSource("file.json", b'{"kind": "Pod"}\n{"kind": ')])
+        select([InputSource("file.json", b'{"kind": "Pod"}\n{"kind": ')])
+
+
+def test_item_that_cannot_be_decoded_is_reported_with_its_line_in_the_list() -> None:
+    data = b'{"kind": "List", "items": [\n{"kind": "Pod"},\n{"kind": "\xff"}\n]}'
+
+    with pytest.raises(MalformedDocumentError, match=r"file\.json, line 3: "):
+        select([InputSource("file.json", data)])
