@@ -20,7 +20,7 @@ from springtide.wire.errors import InvalidDocumentError, MalformedDocumentError
 from springtide.wire.json_errors import DECODE_ERRORS, end_of_first, malformed_json
 from springtide.wire.origin import Origin
 from springtide.wire.source import InputSource, is_json, list_layout, next_document, to_utf8
-from springtide.wire.yaml import DEPTH_MAX, DuplicateKeys, LineMap, YamlLimits
+from springtide.wire.yaml import DEPTH_MAX, DuplicateKeys, YamlLimits
 
 _COLLECTIONS: Final = (dict, list)
 _NAMES_SHOWN: Final = 3
@@ -79,7 +79,8 @@ class DocumentReader:
     """Passes each document to `consume`, which must decode all of it before it changes any state.
 
     The callback lets the usual input, one large JSON list, be parsed only once. It returns the
-    number of a list's items if it is to read sources that have a `rest`.
+    number of a list's items if it is to read sources that have a `rest`. A long List in YAML
+    always comes in parts.
     """
 
     def __init__(self, consume: Callable[[bytes, Origin], int | None]) -> None:
@@ -224,10 +225,11 @@ class DocumentReader:
             # kubectl's `LineReader` ends the last line too, which shows in a block scalar's value.
             if not rest.endswith(b"\n"):
                 rest += b"\n"
-            for document, lines in self._from_yaml(rest, origin.source):
-                yield document, replace(origin, document=lines)
+            for document in self._from_yaml(rest, origin.source):
+                first_item = origin.first_item + document.first_item
+                yield document.json, replace(origin, document=document.lines, first_item=first_item)
 
-    def _from_yaml(self, data: bytes, source: str) -> Iterable[tuple[bytes, LineMap]]:
+    def _from_yaml(self, data: bytes, source: str) -> Iterable[yaml_blocks.ConvertedDocument]:
         repeated: DuplicateKeys = []
         try:
             documents = list(yaml_blocks.to_json(data, source, self._limits, repeated))
@@ -270,7 +272,10 @@ class DocumentReader:
                 self.block(source, "incomplete", message)
             return b"\n"
 
-        return _MESSAGE.sub(strip_message, _LOGS.sub(strip_logs, b"\n" + data))[1:]
+        text = b"\n" + data
+        stripped = _MESSAGE.sub(strip_message, _LOGS.sub(strip_logs, text))
+        # A copy of a large dump would stay in memory, for the line numbers of errors.
+        return data if stripped == text else stripped[1:]
 
 
 def _with_lines(origin: Origin, data: bytes, start: int, end: int) -> Origin:

@@ -18,7 +18,11 @@ _NO_VALUE: Final = rb"\s*+(?:[\]}]|(?=#|---)|\Z)"
 
 def has_more_values(data: bytes, limit: int, separators: bytes) -> bool:
     """Return whether more than `limit` values follow these separators."""
-    if len(data) <= limit or sum(map(data.count, separators)) <= limit:
+    if len(data) <= limit:
+        return False
+    # Deleting the other bytes is five times as fast as counting each separator.
+    others = bytes(range(256)).translate(None, separators)
+    if len(data.translate(None, others)) <= limit:
         return False
     escaped = re.escape(separators)
     between = rb"""(?>[^%s"'#]++|[%s]%s|%s)*+""" % (escaped, escaped, _NO_VALUE, _TEXT)

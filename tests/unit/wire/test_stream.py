@@ -5,7 +5,7 @@ import pytest
 from springtide.cli.output.yaml_dumper import dump
 from springtide.replicas.wire.workloads import read_manifests
 from springtide.wire import yaml_blocks
-from springtide.wire.errors import MalformedDocumentError
+from springtide.wire.errors import InvalidDocumentError, MalformedDocumentError
 from springtide.wire.source import InputSource
 
 BLOCK = "apiVersion: v1\nkind: X\nx: "
@@ -79,3 +79,25 @@ def test_a_list_without_items_is_empty(text):
 
 def test_a_custom_resource_named_like_a_list_is_kept():
     assert values(FLOW.replace("X", "AllowList")) == [2]
+
+
+def long_list(count):
+    items = "".join(f"- kind: X\n  x: {index}\n" for index in range(count))
+    return f"apiVersion: v1\nitems:\n{items}kind: List\n"
+
+
+def test_an_item_late_in_a_long_list_has_its_index_and_line():
+    manifests, _ = read_manifests([InputSource("dump.yaml", long_list(600).encode())])
+    origin = manifests[-1].origin
+
+    assert [manifest.value["x"] for manifest in manifests] == list(range(600))
+    assert origin.field_path == "items[599]"
+    assert origin.error(("x",), "wrong.").line == 1202
+
+
+def test_the_limit_on_objects_counts_all_parts_of_a_list(monkeypatch):
+    monkeypatch.setattr("springtide.replicas.wire.workloads.OBJECTS_MAX", 600)
+
+    assert len(values(long_list(600))) == 600
+    with pytest.raises(InvalidDocumentError, match="more than 600 objects"):
+        values(long_list(601))

@@ -114,7 +114,7 @@ def _objects(value: object, origin: Origin) -> Iterator[tuple[dict[str, Any], Or
     if not str(value.get("kind", "")).endswith("List") or not isinstance(items, list):
         yield value, origin
         return
-    if len(items) > OBJECTS_MAX:
+    if origin.first_item + len(items) > OBJECTS_MAX:
         raise origin.error(("items",), f"the list has more than {OBJECTS_MAX} objects; pass fewer.")
     # The items of a StatefulSetList carry no type of their own.
     kind = str(value["kind"]).removesuffix("List")
