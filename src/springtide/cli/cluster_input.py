@@ -59,7 +59,7 @@ def read(
     """List these resources, and a bounded number of events if requested. Raises `CommandError`."""
     with open_session(cluster, reporter) as session, translate_errors():
         dump = list_resources(session, resources, reporter)
-        pages, _ = kube.list_events(session, ALL_EVENTS if with_events else (), _backoff())
+        pages, _ = kube.list_events(session, ALL_EVENTS if with_events else (), new_backoff())
     events = (InputSource(f"cluster {dump.name}, events", page) for page in pages)
     return replace(dump, sources=(*dump.sources, *events))
 
@@ -73,6 +73,7 @@ def decode_cluster(
     skipped_kinds: Collection[str],
     optional: Sequence[ApiResource],
     preload: Sequence[str],
+    choose: kube.NamespaceChooser | None,
     reporter: Reporter,
 ) -> tuple[InputDecoder, kube.ClusterDump]:
     """Return a decoder that has read `files`, as `decoder` has, and then the cluster.
@@ -87,16 +88,15 @@ def decode_cluster(
     can_start_over = all(source.rest is None for source in files)
     with translate_errors():
         try:
-            dump = list_resources(
-                session, resources, reporter, decoder if can_start_over else None, preload
-            )
+            streamed = decoder if can_start_over else None
+            dump = list_resources(session, resources, reporter, streamed, preload, choose=choose)
         except kube.GoneError:
             if not can_start_over:
                 raise
             # Pages of two versions of a list must not be mixed, and none can be taken back.
             decoder = new_decoder()
             decoder.reader.read(files)
-            dump = list_resources(session, resources, reporter)
+            dump = list_resources(session, resources, reporter, choose=choose)
         except kube.ForbiddenError as error:
             if isinstance(error, kube.UnauthorizedError) or not can_start_over:
                 raise
@@ -124,6 +124,8 @@ def list_resources(
     reporter: Reporter,
     decoder: InputDecoder | None = None,
     preload: Sequence[str] = (),
+    *,
+    choose: kube.NamespaceChooser | None = None,
 ) -> kube.ClusterDump:
     """List the resources. Nodes and pods go to `decoder` as they arrive, and are not kept."""
     progress = _ListProgress(len(resources), reporter.progress)
@@ -136,14 +138,15 @@ def list_resources(
     return kube.dump_cluster(
         session,
         resources,
-        patience=_backoff(),
+        patience=new_backoff(),
         progress=progress.add_kind,
         consume=None if decoder is None else consume,
         preload=preload,
+        choose=choose,
     )
 
 
-def _backoff() -> kube.ApiBackoff:
+def new_backoff() -> kube.ApiBackoff:
     return kube.ApiBackoff(rng=SeededRng(random_seed()))
 
 
@@ -153,6 +156,7 @@ def as_live(decoded: DecodedInput, dump: kube.ClusterDump) -> DecodedInput:
         decoded,
         is_live=True,
         read_at_s=dump.read_at_s,
+        only_namespaces=dump.only_namespaces,
         listed_kinds=decoded.listed_kinds | {resource.kind for resource in dump.listed},
         forbidden_kinds=decoded.forbidden_kinds | dump.forbidden_kinds,
         notes=(*decoded.notes, *notes(dump)),
@@ -179,7 +183,7 @@ def add_events(
     queries += reason_queries(UNHEALTHY, unready)
     if not queries:
         return decoded
-    pages, errors = kube.list_events(session, queries, _backoff())
+    pages, errors = kube.list_events(session, queries, new_backoff())
     # Imported late: it loads the engine.
     from springtide.state.timeline.device_plugins import unready_plugins  # noqa: PLC0415
 
@@ -187,7 +191,7 @@ def add_events(
     plugins = [pod for pod in unready_plugins(decoded) if pod.phase == "Pending"]
     others = [(pod.namespace, pod.name) for pod in plugins if pod.namespace not in namespaces]
     if namespaces and others:
-        pages += kube.list_events(session, list(event_queries(others)), _backoff())[0]
+        pages += kube.list_events(session, list(event_queries(others)), new_backoff())[0]
     events = decode([InputSource("events", page) for page in pages]).events
     return with_events(decoded, events, errors)
 

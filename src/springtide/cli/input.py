@@ -20,7 +20,7 @@ from springtide.wire.documents import DecodedInput, InputDecoder, admit, in_list
 from springtide.wire.source import InputSource
 
 if TYPE_CHECKING:
-    from springtide.edge.kube import ClusterSession
+    from springtide.edge.kube import ClusterSession, NamespaceChooser
 
 FileLoader = Callable[[Sequence[str]], list[InputSource]]
 
@@ -88,6 +88,7 @@ def read_input(
     named: Collection[str] = (),
     session: ClusterSession | None = None,
     preload: Sequence[str] = (),
+    choose: NamespaceChooser | None = None,
 ) -> DecodedInput:
     """Read and decode the input. Cluster errors become `CommandError`.
 
@@ -96,7 +97,8 @@ def read_input(
     `skipped_kinds` are not listed in a cluster, so they must not matter to the caller's answer.
     With `events_in`, a cluster is asked for events in those namespaces, or if there are none, in all.
     It is asked for the Deployments of each namespace in which one may be `named`.
-    The modules in `preload` are imported while a cluster responds.
+    The modules in `preload` are imported while a cluster responds. If `choose` returns namespaces,
+    the pods and workloads of a cluster's others are not listed.
     """
     clock = MachineClock()
     started_s = clock.monotonic_s()
@@ -129,6 +131,7 @@ def read_input(
                     named, (namespace or default_namespace(cluster)) if named else ""
                 ),
                 preload=preload,
+                choose=choose,
                 reporter=reporter,
             )
 

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from springtide.state.evaluation import Demand, Evaluation, evaluate
+from springtide.state.other_namespaces import require_all_namespaces
 from springtide.state.queues.admission import Queues
 from springtide.state.scope import Scope
 from springtide.state.timeline.workloads import stored_state
@@ -30,6 +31,7 @@ def later_phases(evaluation: Evaluation, entry: WorkloadEntry) -> Iterator[Missi
 def at_phase(evaluation: Evaluation, phase: MissingPods) -> Evaluation:
     """Return the cluster once the job's pods have ended, with those of the phase as its only demand."""
     decoded = evaluation.decoded
+    require_all_namespaces(decoded)
     pending = [pod for pod in decoded.pods if not pod.node_name]
     decoded = without_pods(decoded, [*pending, *evaluation.steps.timelines.pods(phase.entry)])
     expander = WorkloadExpander(DecodeCache(), (pod.key for pod in decoded.pods), ())

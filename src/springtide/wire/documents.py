@@ -157,6 +157,8 @@ class DecodedInput(msgspec.Struct, frozen=True, kw_only=True):
     """The named files without any document."""
     is_live: bool = False
     """A cluster was read, perhaps besides files."""
+    only_namespaces: frozenset[str] = frozenset()
+    """If there are any, the pods and workloads of no others were listed. See `other_namespaces`."""
     events: Mapping[str, tuple[InputEvent, ...]] = {}
     """The latest events of each reason and component, newest first, by the name of its object."""
     node_claims: tuple[NodeClaim, ...] = ()

@@ -5,6 +5,7 @@ responses are served first, in order.
 """
 
 import json
+import re
 import ssl
 import threading
 from collections import defaultdict
@@ -18,15 +19,24 @@ from urllib.parse import parse_qsl, urlsplit
 import msgspec
 
 from springtide.wire.k8s.api_resources import RESOURCES
+from springtide.wire.k8s.installation import DEPLOYMENTS
 
 Object = dict[str, Any]
-PATHS = {resource.kind: resource.path(resource.versions[0]) for resource in RESOURCES}
+_SERVED = (*RESOURCES, DEPLOYMENTS)
+PATHS = {resource.kind: resource.path(resource.versions[0]) for resource in _SERVED}
 VERSIONS = {
     resource.kind: f"{resource.group}/{resource.versions[0]}"
     if resource.group
     else resource.versions[0]
-    for resource in RESOURCES
+    for resource in _SERVED
 }
+NAMESPACED_PATH = re.compile(r"(.+)/namespaces/([^/]+)(/[^/]+)")
+SELECTABLE_FIELDS = ("metadata.name", "spec.nodeName")
+
+
+def _field(obj: Object, path: str) -> str:
+    part, name = path.split(".")
+    return obj.get(part, {}).get(name, "")
 
 
 class ListReply(msgspec.Struct, frozen=True, kw_only=True):
@@ -91,14 +101,28 @@ class ApiServer:
         self.requests.append(request)
         if self.scripted[request.path]:
             return self.scripted[request.path].pop(0)
-        if request.path not in self.lists:
-            return status(404, "the server could not find the requested resource")
-        return ListReply(body=msgspec.json.encode(self._page(request)))
+        if request.path in self.lists:
+            return self._page(request, *self.lists[request.path])
+        namespaced = NAMESPACED_PATH.fullmatch(request.path)
+        if namespaced and (path := namespaced[1] + namespaced[3]) in self.lists:
+            # A user who may not list a kind at all may not list it in a namespace either.
+            if self.scripted[path]:
+                return self.scripted[path][0]
+            kind, objects = self.lists[path]
+            own = [obj for obj in objects if _field(obj, "metadata.namespace") == namespaced[2]]
+            return self._page(request, kind, own)
+        for namespace in (
+            self.lists[PATHS["Namespace"]][1] if "/namespaces/" in request.path else ()
+        ):
+            if request.path == f"{PATHS['Namespace']}/{namespace['metadata']['name']}":
+                return ListReply(body=msgspec.json.encode(namespace))
+        return status(404, "the server could not find the requested resource")
 
-    def _page(self, request: ListRequest) -> Object:
-        kind, objects = self.lists[request.path]
-        if name := request.query.get("fieldSelector", "").partition("metadata.name=")[2]:
-            objects = [obj for obj in objects if obj["metadata"]["name"] == name]
+    def _page(self, request: ListRequest, kind: str, objects: list[Object]) -> ListReply:
+        for term in request.query.get("fieldSelector", "").split(","):
+            field, _, value = term.partition("=")
+            if field in SELECTABLE_FIELDS:
+                objects = [obj for obj in objects if _field(obj, field) == value]
         start = int(request.query.get("continue", "0"))
         # Cap the page size so that small lists are paginated too.
         size = min(int(request.query.get("limit", "0")) or len(objects), self._page_size)
@@ -112,7 +136,8 @@ class ApiServer:
         if end < len(objects):
             metadata["continue"] = str(end)
         version = VERSIONS[kind]
-        return {"kind": f"{kind}List", "apiVersion": version, "metadata": metadata, "items": items}
+        page = {"kind": f"{kind}List", "apiVersion": version, "metadata": metadata, "items": items}
+        return ListReply(body=msgspec.json.encode(page))
 
     def count(self, path: str) -> int:
         """Return the number of requests for a path."""
@@ -159,6 +184,7 @@ def kubeconfig(
 
 class _Server(ThreadingHTTPServer):
     daemon_threads = False
+    request_queue_size = 64
 
     def __init__(self, api: ApiServer) -> None:
         self.api = api

@@ -1,6 +1,6 @@
 """Decides which jobs and pods a `why` report is about, and how much it says of each."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from functools import cached_property
 from typing import TYPE_CHECKING, Final
 
@@ -28,8 +28,10 @@ from springtide.model.problem import InputProblem
 from springtide.model.step import Stall, Step
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import GangFitCache, find_policy_jobs
+from springtide.state.other_namespaces import require_all_namespaces
 from springtide.state.pod_owners import top_name
 from springtide.state.relevance import Subject
+from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 
 if TYPE_CHECKING:
@@ -135,19 +137,24 @@ def _select(
     evaluation: Evaluation, request: WhyRequest
 ) -> tuple[list[SelectedJob], list[SelectedPod]]:
     decoded, state, selection = evaluation.decoded, evaluation.state, request.names
+    if decoded.only_namespaces and any(pod.has_failed_allocation for pod in decoded.pods):
+        require_all_namespaces(decoded)
     jobs, names = select_jobs(decoded, selection) if request.knows_jobs else ([], selection.pods)
     labels = {job.label for job in jobs}
     jobs += (job for job in request.jobs if job.label not in labels)
     if jobs:
         from springtide.apps.why.causes.job_status import JobStatuses  # noqa: PLC0415 - slow to load
 
-        jobs = list(map(JobStatuses(evaluation).needed, jobs))
+        statuses = JobStatuses(evaluation)
+        _require_rivals(decoded, (pod for job in jobs for pod in statuses.with_cluster(job).pods))
+        jobs = list(map(statuses.needed, jobs))
     named_jobs = jobs if selection.pods else ()
     is_about_manifests = not (selection.pods or selection.selector or selection.with_pending)
     problems = (*evaluation.problems, *decoded.admission.problems)
     others = other_manifests(decoded, jobs, problems) if is_about_manifests else []
     jobs += others
     pods = select_pods(decoded, state.snapshot, replace(selection, pods=names), named_jobs, others)
+    _require_rivals(decoded, (item.pod for item in pods))
     if is_about_manifests and not jobs:
         # A kind that is read, such as a queue, may be there for the sake of the pending pods.
         manifests = applied_manifests(decoded)
@@ -157,6 +164,11 @@ def _select(
     surplus = {uid for uid, admission in state.admissions.items() if admission.is_surplus}
     surplus &= {pod.uid for job in jobs for pod in job.pods}
     return jobs, [item for item in pods if item.pod.uid not in surplus]
+
+
+def _require_rivals(decoded: DecodedInput, pods: Iterable[Pod]) -> None:
+    if any(not (pod.node_name or pod.is_finished) for pod in pods):
+        require_all_namespaces(decoded)
 
 
 def _without_pods(evaluation: Evaluation, namespace: str) -> Iterator[SelectedJob]:

@@ -11,8 +11,8 @@ from springtide.apps.why.selection.job_names import is_kind, namespace_of, parse
 from springtide.apps.why.selection.pod_names import is_pod_kind
 from springtide.cli.cluster_input import is_namespace
 from springtide.edge import kube
-from springtide.edge.kube.dump import CONCURRENCY_MAX
 from springtide.edge.kube.kubeconfig import context_names
+from springtide.edge.kube.request_limit import CONCURRENCY_MAX
 from springtide.edge.kube.transport import ApiRequest
 from springtide.wire.k8s.api_resources import resources_of
 from springtide.wire.k8s.kinds import API_KINDS

@@ -29,7 +29,7 @@ from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:
     from springtide.apps.why.request import WhyRequest
-    from springtide.edge.kube import ClusterSession
+    from springtide.edge.kube import ClusterSession, NamespaceChooser
 
 _ENGINE: Final = "springtide.apps.why.run"
 """Takes about as long to import as a small cluster to list, and is unused if an extender answers."""
@@ -126,8 +126,9 @@ def _evaluate(
 ) -> tuple[WhyReport, float]:
     """Return the report and its present. Without cluster-wide access, it is on the user's own objects."""
     paths, cluster = source.resolve_report()
-    try:
-        decoded = read_input(
+
+    def read(choose: NamespaceChooser | None) -> DecodedInput:
+        return read_input(
             paths,
             cluster,
             reporter=reporter,
@@ -136,25 +137,41 @@ def _evaluate(
             named=flags.pods,
             session=session,
             preload=[_ENGINE],
+            choose=choose,
         )
+
+    def explain(decoded: DecodedInput) -> tuple[WhyReport, float]:
+        # `source` has only what the user typed, not the context's namespace.
+        _check_namespace(decoded, source.cluster.namespace, flags.pods)
+        is_fallback = cluster and cluster.fallback_for and decoded.is_live
+        named = _with_default_namespace(flags, cluster) if cluster and is_fallback else flags
+        return _explain(named, decoded, stopwatch, reporter)
+
+    try:
+        if session is None or paths or not flags.pods:
+            return explain(read(None))
+        from springtide.cli.why.named_input import explain_named  # noqa: PLC0415 - slow to import
+
+        return explain_named(flags.selection, session, read, explain)
     except ClusterWideError as error:
         from springtide.apps.why.own_objects import explain_own_objects  # noqa: PLC0415 - rarely needed
         from springtide.cli.cluster_input import open_session  # noqa: PLC0415 - as above
         from springtide.cli.why.own_namespaces import read_own_namespaces  # noqa: PLC0415 - as above
 
         assert cluster is not None
-        flags, current = _with_default_namespace(flags, cluster), default_namespace(cluster)
+        own, current = _with_default_namespace(flags, cluster), default_namespace(cluster)
         with open_session(cluster, reporter, reused=session) as opened:
-            decoded = read_own_namespaces(error, opened, flags.selection, current, reporter)
+            decoded = read_own_namespaces(error, opened, own.selection, current, reporter)
         stopwatch.end_reading()
-        return explain_own_objects(decoded, _request(flags, decoded)), decoded.read_at_s
+        return explain_own_objects(decoded, _request(own, decoded)), decoded.read_at_s
+
+
+def _explain(
+    flags: WhyFlags, decoded: DecodedInput, stopwatch: Stopwatch, reporter: Reporter
+) -> tuple[WhyReport, float]:
     from springtide.apps.why.run import run  # noqa: PLC0415 - see _ENGINE
     from springtide.state.present import present_s  # noqa: PLC0415 - as above
 
-    # `source` has only what the user typed, not the context's namespace.
-    _check_namespace(decoded, source.cluster.namespace, flags.pods)
-    if cluster and cluster.fallback_for and decoded.is_live:
-        flags = _with_default_namespace(flags, cluster)
     decoded = resolve_groups(decoded, label=flags.input.group_by_label)
     stopwatch.end_reading()
     report = run(decoded, _request(flags, decoded), clock=stopwatch.clock, onlooker=reporter)

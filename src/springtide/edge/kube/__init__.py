@@ -19,7 +19,7 @@ from springtide.edge.kube.cluster import KubeCluster
 from springtide.edge.kube.connection import ConnectionOptions, KubeConnection, connect
 from springtide.edge.kube.credentials import context_namespace
 from springtide.edge.kube.dry_run import dry_run_pods, dry_run_workloads
-from springtide.edge.kube.dump import ClusterDump, dump_cluster
+from springtide.edge.kube.dump import ClusterDump, NamespaceChooser, dump_cluster
 from springtide.edge.kube.events import list_events
 from springtide.edge.kube.factory import machine_timing, open_cluster
 from springtide.edge.kube.impersonation import Impersonation
@@ -48,6 +48,7 @@ __all__ = [
     "KubeConnection",
     "KubeconfigError",
     "LeaseWatchdog",
+    "NamespaceChooser",
     "NotServedError",
     "ReadOnlyWatcher",
     "ServiceProxyRequest",

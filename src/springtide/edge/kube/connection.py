@@ -131,9 +131,10 @@ class KubeConnection:
 
     async def send(self, request: ApiRequest) -> ApiResponse:
         """Return the response of any status, once `Retry-After` is honoured. Raises `ClusterError`."""
-        return await send_honouring_retry_after(self._try, request, write_s_max=self._timeout_s)
+        return await send_honouring_retry_after(self.try_once, request, write_s_max=self._timeout_s)
 
-    async def _try(self, request: ApiRequest) -> ApiResponse:
+    async def try_once(self, request: ApiRequest) -> ApiResponse:
+        """Like `send`, for a caller that honours `Retry-After` itself."""
         try:
             with SharedTimeout(self._timeout_s) as timeout:
                 credentials = await self._current_credentials()

@@ -6,7 +6,7 @@ remaining requests.
 """
 
 import asyncio
-from collections.abc import Callable, Sequence
+from collections.abc import Awaitable, Callable, Collection, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from importlib import import_module
 from types import ModuleType
@@ -25,20 +25,21 @@ from springtide.edge.cluster.errors import (
 from springtide.edge.kube.connection import ConnectionOptions, KubeConnection
 from springtide.edge.kube.discovery import ApiDiscovery
 from springtide.edge.kube.pagination import iter_bodies, list_pages
+from springtide.edge.kube.request_limit import RequestLimit
 from springtide.edge.kube.retry import ApiBackoff
 from springtide.edge.kube.session import ClusterSession, run_connected
-from springtide.edge.kube.transport import ApiGet, ApiResponse, Query
+from springtide.edge.kube.transport import ApiGet
 from springtide.wire.k8s.api_resources import ApiResource
 from springtide.wire.source import InputSource
 
-CONCURRENCY_MAX: Final = 6
-"""Requests in flight, of which one is reserved for each essential resource."""
 PAGES_AHEAD_MAX: Final = 2
 """Pages of one resource that wait to be consumed."""
 
 ProgressCallback = Callable[[str], None]
 """Receives the name of each kind once it is listed."""
 PageConsumer = Callable[[InputSource], None]
+NamespaceChooser = Callable[[ApiGet], Awaitable[Collection[str]]]
+"""Returns the namespaces in which to list the local resources, or none for all."""
 _Outcome = list[bytes] | ClusterError
 
 _NULL_LOGGER: Final = NullLogger()
@@ -47,7 +48,8 @@ _NULL_LOGGER: Final = NullLogger()
 class ClusterDump(msgspec.Struct, frozen=True, kw_only=True):
     """The list pages in resource order, and which resources could or could not be listed.
 
-    `read_at_s` is the API server's time at the end, in Unix seconds.
+    `read_at_s` is the API server's time at the end, in Unix seconds. If there are
+    `only_namespaces`, the local resources were listed in no others.
     """
 
     name: str
@@ -56,6 +58,7 @@ class ClusterDump(msgspec.Struct, frozen=True, kw_only=True):
     denied: tuple[ApiResource, ...] = ()
     unserved: tuple[ApiResource, ...] = ()
     listed: tuple[ApiResource, ...] = ()
+    only_namespaces: frozenset[str] = frozenset()
 
     @property
     def forbidden_kinds(self) -> frozenset[str]:
@@ -71,11 +74,13 @@ def dump_cluster(
     tell: VerboseLogger = _NULL_LOGGER,
     consume: PageConsumer | None = None,
     preload: Sequence[str] = (),
+    choose: NamespaceChooser | None = None,
 ) -> ClusterDump:
     """List these resources. A session logs as its options say, not to `tell`. Raises `ClusterError`.
 
     `consume` receives the pages of the essential resources in order, and the result omits them. As
-    those lists cannot be restarted, the caller gets a `GoneError` if one expires.
+    those lists cannot be restarted, the caller gets a `GoneError` if one expires. The local
+    resources wait for `choose`, while the others are listed.
 
     A thread imports the modules in `preload` while the server responds. Two threads that import at
     once can deadlock, so it starts after the login, and ends before `consume` or the caller runs.
@@ -86,18 +91,26 @@ def dump_cluster(
     async def dump(connection: KubeConnection) -> ClusterDump:
         with ThreadPoolExecutor(max_workers=1) as importer:
             imports = [importer.submit(import_module, name) for name in preload]
-            return await _Lister(connection, patience, progress).dump(resources, consume, imports)
+            lister = _Lister(connection, patience, progress, choose)
+            return await lister.dump(resources, consume, imports)
 
     return run_connected(access, dump)
 
 
 class _Lister:
     def __init__(
-        self, connection: KubeConnection, backoff: ApiBackoff, progress: ProgressCallback
+        self,
+        connection: KubeConnection,
+        backoff: ApiBackoff,
+        progress: ProgressCallback,
+        choose: NamespaceChooser | None,
     ) -> None:
         self._connection = connection
         self._backoff = backoff
         self._progress = progress
+        self._choose = choose
+        self._get = RequestLimit(connection).get
+        self._discovery = ApiDiscovery(self._get, backoff)
 
     async def dump(
         self,
@@ -105,25 +118,15 @@ class _Lister:
         consume: PageConsumer | None,
         imports: Sequence[Future[ModuleType]],
     ) -> ClusterDump:
-        name, get = self._connection.name, self._connection.get
         essential = [resource for resource in resources if resource.is_essential]
-        # The long lists take the most time, so they never queue behind the many short ones.
-        shared = _limited(get, CONCURRENCY_MAX - len(essential))
-        discovery = ApiDiscovery(shared, self._backoff)
         queues = {
             resource: asyncio.Queue[bytes](PAGES_AHEAD_MAX) for resource in essential if consume
         }
         try:
             async with asyncio.TaskGroup() as group:
+                chosen = group.create_task(self._namespaces())
                 tasks = [
-                    group.create_task(
-                        self._list(
-                            get if resource.is_essential else shared,
-                            resource,
-                            discovery,
-                            queues.get(resource),
-                        )
-                    )
+                    group.create_task(self._list(resource, chosen, queues.get(resource)))
                     for resource in resources
                 ]
                 for module in imports:
@@ -132,31 +135,39 @@ class _Lister:
                     while consume and (page := await queue.get()):
                         # Lets the next request leave before the consumer blocks the loop.
                         await asyncio.sleep(0)
-                        consume(_source(name, resource, page))
+                        consume(_source(self._connection.name, resource, page))
         except ExceptionGroup as errors:
             first = errors.exceptions[0]
             raise first from first.__cause__
-        return _collect(self._connection, resources, [task.result() for task in tasks])
+        dump = _collect(self._connection, resources, [task.result() for task in tasks])
+        return msgspec.structs.replace(dump, only_namespaces=chosen.result())
+
+    async def _namespaces(self) -> frozenset[str]:
+        return frozenset(await self._choose(self._get)) if self._choose else frozenset()
 
     async def _list(
         self,
-        get: ApiGet,
         resource: ApiResource,
-        discovery: ApiDiscovery,
+        chosen: Awaitable[frozenset[str]],
         queue: asyncio.Queue[bytes] | None,
     ) -> _Outcome:
         """Return the pages, or put them into `queue`, followed by an empty one."""
-        versions = await discovery.versions(resource)
+        versions = await self._discovery.versions(resource)
         if not versions:
             return NotServedError(f"The cluster does not serve {resource.name}.")
+        namespaces = [resource.namespace]
+        if resource.is_local and not resource.namespace:
+            namespaces = sorted(await chosen) or namespaces
         pages: list[bytes] = []
         try:
-            if queue is None:
-                served = msgspec.structs.replace(resource, versions=versions)
-                pages = await list_pages(get, served, backoff=self._backoff)
-            else:
-                async for page in iter_bodies(get, resource, versions[0], backoff=self._backoff):
+            for namespace in namespaces:
+                part = msgspec.structs.replace(resource, versions=versions, namespace=namespace)
+                if queue is None:
+                    pages += await list_pages(self._get, part, backoff=self._backoff)
+                    continue
+                async for page in iter_bodies(self._get, part, versions[0], backoff=self._backoff):
                     await queue.put(page)
+            if queue is not None:
                 await queue.put(b"")
         except NotServedError as error:
             if resource.is_essential:
@@ -175,16 +186,6 @@ class _Lister:
             return error
         self._progress(resource.name)
         return pages
-
-
-def _limited(get: ApiGet, requests_max: int) -> ApiGet:
-    slots = asyncio.Semaphore(requests_max)
-
-    async def limited_get(path: str, query: Query) -> ApiResponse:
-        async with slots:
-            return await get(path, query)
-
-    return limited_get
 
 
 def _source(cluster: str, resource: ApiResource, page: bytes) -> InputSource:

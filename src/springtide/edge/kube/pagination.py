@@ -2,6 +2,9 @@
 
 A list whose continue token expires is restarted. After `RESTARTS_MAX` restarts it is requested
 unpaginated, as kubectl does.
+
+Each page costs a round trip, because it has the token for the next. A command's pages therefore
+grow to about `PAGE_BYTES`, once the first has shown how large the objects are.
 """
 
 from collections.abc import AsyncGenerator
@@ -15,6 +18,8 @@ from springtide.edge.kube.transport import ApiGet, Query
 from springtide.wire.k8s.api_resources import ApiResource
 
 PAGE_OBJECTS: Final = 500
+PAGE_OBJECTS_MAX: Final = 5000
+PAGE_BYTES: Final = 12 << 20
 RESTARTS_MAX: Final = 2
 
 
@@ -82,18 +87,31 @@ async def iter_bodies(
     path = resource.path(version, resource.namespace)
     selectors = {"labelSelector": resource.selector, "fieldSelector": resource.field_selector}
     fixed = [(key, value) for key, value in selectors.items() if value]
-    async for _, body in iter_pages(get, path, fixed, backoff=backoff, page_objects=page_objects):
+    pages = iter_pages(
+        get, path, fixed, backoff=backoff, page_objects=page_objects, page_bytes=PAGE_BYTES
+    )
+    async for _, body in pages:
         yield body
 
 
 async def iter_pages(
-    get: ApiGet, path: str, query: Query, *, backoff: ApiBackoff, page_objects: int = PAGE_OBJECTS
+    get: ApiGet,
+    path: str,
+    query: Query,
+    *,
+    backoff: ApiBackoff,
+    page_objects: int = PAGE_OBJECTS,
+    page_bytes: int = 0,
 ) -> AsyncGenerator[tuple[ListPage, bytes]]:
-    """Yield each page with its raw body; `page_objects=0` disables pagination."""
-    fixed = [*query, ("limit", str(page_objects))] if page_objects else [*query]
-    token, seen = "", {""}
+    """Yield each page with its raw body; `page_objects=0` disables pagination.
+
+    Later pages have more than `page_objects`, as far as they then stay within `page_bytes`.
+    """
+    limit, token, seen = page_objects, "", {""}
     while True:
-        parameters = [*fixed, ("continue", token)] if token else fixed
+        parameters = [*query, ("limit", str(limit))] if limit else [*query]
+        if token:
+            parameters.append(("continue", token))
         body = await get_with_retry(get, path, parameters, backoff=backoff)
         page = _page(body, path)
         yield page, body
@@ -105,6 +123,7 @@ async def iter_pages(
                 f"The list of {path} returned a repeated continue token."
             )
         seen.add(token)
+        limit = max(page_objects, min(limit * page_bytes // len(body), PAGE_OBJECTS_MAX))
 
 
 def _page(body: bytes, path: str) -> ListPage:

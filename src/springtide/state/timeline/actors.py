@@ -9,6 +9,7 @@ from typing import Final
 from springtide.model.pod import Pod
 from springtide.model.step import Delay, DelayKind, Stall, Step
 from springtide.model.timeline import Fact, Timeline
+from springtide.state.other_namespaces import require_all_namespaces
 from springtide.state.timeline.facts import Timelines
 from springtide.wire.documents import DecodedInput
 
@@ -96,6 +97,7 @@ class Actors:
         return f"its pod {pod.key} is not running ({statuses[0].reason})"
 
     def _pods(self, controller: str) -> Sequence[Pod]:
+        require_all_namespaces(self._decoded)
         search = re.compile(controller).search
         named = (pod for pod in self._decoded.pods if search(pod.name) and not pod.is_finished)
         return [pod for pod in named if _has_second_sign(pod, controller)]

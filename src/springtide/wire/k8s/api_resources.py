@@ -27,6 +27,7 @@ class ApiResource(msgspec.Struct, frozen=True, kw_only=True):
     There is no result without a resource that `is_essential`. One that `is_optional` depends on a
     CRD or feature gate, so its absence is not reported. With a `namespace`, only that is listed.
     One that `is_dispensable` is left out if its list fails, as while its conversion webhook is down.
+    One that `is_local` tells of the jobs of its own namespace, and of others only as their rival.
     """
 
     kind: str
@@ -38,6 +39,7 @@ class ApiResource(msgspec.Struct, frozen=True, kw_only=True):
     is_essential: bool = False
     is_optional: bool = False
     is_dispensable: bool = False
+    is_local: bool = False
     namespace: str = ""
 
     @property
@@ -57,6 +59,8 @@ MINDCLUSTER_SELECTORS: Final = ("mx-consumer-cim=true", "mx-consumer-volcano=tru
 VOLCANO_CONFIG_MAP: Final = "volcano-scheduler-configmap"
 HAMI_SELECTOR: Final = "app.kubernetes.io/component=hami-scheduler"
 """The label on the scheduler's ConfigMaps in any release of HAMi's chart."""
+_LOCAL_FIELDS: Final = frozenset({"pods", "workloads", "quotas", "pod_groups", "kueue"})
+_LOCAL_KINDS: Final = frozenset({"LimitRange", "PersistentVolumeClaim"})
 
 
 def resources_of(kind: ApiKind) -> tuple[ApiResource, ...]:
@@ -72,6 +76,7 @@ def resources_of(kind: ApiKind) -> tuple[ApiResource, ...]:
         is_essential=kind.listing == "essential",
         is_optional=is_custom or kind.is_gated,
         is_dispensable=kind.key in CUSTOM_KINDS and kind.listing == "report",
+        is_local=kind.is_namespaced and (kind.field in _LOCAL_FIELDS or kind.name in _LOCAL_KINDS),
     )
     if kind.name != "ConfigMap":
         return (resource,)
@@ -110,6 +115,7 @@ GANG_SETTINGS: Final = next(
     api for api in RESOURCES if api.field_selector.endswith(f"={GANG_CONFIG_MAP}")
 )
 """The autoscaler watches these to place a job as the gang scheduler will."""
+PODS: Final = next(api for api in RESOURCES if api.kind == "Pod")
 JOBS: Final = next(api for api in QUEUED_WORKLOADS if (api.group, api.kind) == ("batch", "Job"))
 """The autoscaler watches these to know which pods it may evict."""
 _BY_KIND: Final = {resource.kind: resource for resource in REPORT_RESOURCES}
@@ -135,14 +141,7 @@ def gang_resources(namespace: str) -> Iterator[ApiResource]:
 
 def own_resources(namespace: str) -> list[ApiResource]:
     """Return the resources that tell of a namespace's own jobs. An empty one means all."""
-    fields = {"pods", "workloads", "quotas", "pod_groups", "kueue"}
-    return [
-        replace(resource, namespace=namespace)
-        for kind in API_KINDS
-        if kind.is_namespaced and kind.listing != "never"
-        if kind.field in fields or kind.name in {"LimitRange", "PersistentVolumeClaim"}
-        for resource in resources_of(kind)
-    ]
+    return [replace(item, namespace=namespace) for item in RESOURCES if item.is_local]
 
 
 def planning_resources() -> tuple[ApiResource, ...]:

@@ -18,13 +18,14 @@ def why(tmp_path, capsys):
     def execute(objects, *flags, is_owner, deployments=None):
         with api_server([gpu_node("a"), *objects]) as server:
             server.serve_namespace("default")
-            server.scripted[DEPLOYMENTS] += [deployments] if deployments else []
+            server.scripted[DEPLOYMENTS] += [deployments] * 3 if deployments else []
             if is_owner:
                 for path in (PATHS["Node"], "/api/v1/namespaces/modelset/pods"):
                     server.scripted[path].append(status(403))
             code = run(["why", "--kubeconfig", kubeconfig(tmp_path / "c", server.url), *flags])
         printed = capsys.readouterr()
-        lists = [item.path for item in server.requests if item.path.endswith("/deployments")]
+        whole = (item for item in server.requests if "fieldSelector" not in item.query)
+        lists = [item.path for item in whole if item.path.endswith("/deployments")]
         return code, " ".join((printed.out + printed.err).split()), lists
 
     return execute
@@ -45,7 +46,7 @@ def test_a_named_deployment_is_read(why, name, is_owner):
         [], *name.split(), is_owner=is_owner, deployments=ListReply(body=page.encode())
     )
 
-    assert (code, lists) == (1, [DEPLOYMENTS])
+    assert (code, set(lists)) == (1, {DEPLOYMENTS})
     assert "Deployment default/chat (1 pod of 1 GPU) is stuck" in text
 
 

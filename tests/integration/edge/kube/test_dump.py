@@ -21,7 +21,8 @@ from springtide.edge.kube import (
     NotServedError,
     dump_cluster,
 )
-from springtide.edge.kube.dump import CONCURRENCY_MAX, PAGES_AHEAD_MAX, PageConsumer
+from springtide.edge.kube.dump import PAGES_AHEAD_MAX, PageConsumer
+from springtide.edge.kube.request_limit import CONCURRENCY_MAX
 from springtide.wire.documents import decode
 from springtide.wire.k8s.api_resources import RESOURCES
 from springtide.wire.source import InputSource

@@ -15,7 +15,7 @@ from springtide.edge.cluster.errors import (
     NotServedError,
     ThrottledError,
 )
-from springtide.edge.kube.pagination import RESTARTS_MAX, list_pages
+from springtide.edge.kube.pagination import PAGE_BYTES, PAGE_OBJECTS_MAX, RESTARTS_MAX, list_pages
 from springtide.edge.kube.retry import TRIES_MAX, ApiBackoff
 from springtide.edge.kube.transport import ApiResponse, Query
 from springtide.wire.k8s.api_resources import RESOURCES, ApiResource
@@ -24,6 +24,7 @@ from tests.support.fakes.clock import FirstRng
 from tests.support.fakes.list_server import (
     PATHS,
     ApiServer,
+    ListReply,
     ListRequest,
     Object,
     api_server,
@@ -80,7 +81,19 @@ def test_long_list_is_paginated() -> None:
 
     assert names(pages) == [f"pod-{number}" for number in range(7)]
     assert [request.query.get("continue") for request in server.requests] == [None, "3", "6"]
-    assert {request.query["limit"] for request in server.requests} == {"500"}
+
+
+@pytest.mark.parametrize(
+    ("page_bytes", "limit"),
+    [(1 << 10, PAGE_OBJECTS_MAX), (PAGE_BYTES // 4, 2000), (2 * PAGE_BYTES, 500)],
+)
+def test_later_pages_grow_as_far_as_their_objects_are_small(page_bytes, limit) -> None:
+    page = b'{"kind": "PodList", "metadata": {"continue": "0"}}'.ljust(page_bytes)
+    with api_server() as server:
+        server.scripted[PODS] = [ListReply(body=page)]
+        fetch_pages(server)
+
+    assert [request.query["limit"] for request in server.requests] == ["500", str(limit)]
 
 
 def test_expired_continue_token_restarts_the_list() -> None:

@@ -10,8 +10,8 @@ from msgspec.structs import replace
 from springtide.apps.why.selection.capacity import capacity_objects, pods_of
 from springtide.apps.why.selection.custom_jobs import custom_entries, custom_entry, descendant_pods
 from springtide.apps.why.selection.job_names import POD_GROUP, parse_kind
+from springtide.apps.why.selection.pod_names import UnknownNameError
 from springtide.base import kueue_keys
-from springtide.base.errors import SpringtideError
 from springtide.base.formatting import join_truncated
 from springtide.base.suggestions import closest_match
 from springtide.model.capacity_request import virtual_owner
@@ -32,7 +32,7 @@ JobKey = tuple[str, str, str]
 """A kind, a namespace and a name."""
 
 
-class UnknownJobError(SpringtideError):
+class UnknownJobError(UnknownNameError):
     """No job in the input has a name, or several do."""
 
 

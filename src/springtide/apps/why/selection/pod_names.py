@@ -4,8 +4,14 @@ from collections.abc import Iterator
 
 import msgspec
 
+from springtide.base.errors import SpringtideError
+
 DEFAULT_NAMESPACE = "default"
 _KINDS = frozenset({"pod", "pods", "po"})
+
+
+class UnknownNameError(SpringtideError):
+    """The input does not show what a name stands for."""
 
 
 class PodSelection(msgspec.Struct, frozen=True, kw_only=True):

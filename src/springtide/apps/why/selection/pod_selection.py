@@ -15,8 +15,7 @@ from springtide.apps.why.selection.job_selection import (
     new_pods,
     typed_name,
 )
-from springtide.apps.why.selection.pod_names import PodSelection, candidate_keys
-from springtide.base.errors import SpringtideError
+from springtide.apps.why.selection.pod_names import PodSelection, UnknownNameError, candidate_keys
 from springtide.base.selectors import MalformedSelectorError, Selector, parse_selector
 from springtide.base.suggestions import closest_match
 from springtide.model.device_requests import Certainty, pod_requests_devices
@@ -35,7 +34,7 @@ from springtide.wire.documents import DecodedInput
 _SETTLED = frozenset({State.RUNNING, State.FINISHED, State.REJECTED})
 
 
-class UnknownPodError(SpringtideError):
+class UnknownPodError(UnknownNameError):
     """No pod in the input matches a name or selector."""
 
 
