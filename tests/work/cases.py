@@ -154,6 +154,7 @@ _CASES = [
     *beside(HEADROOM, claims, backed, hami),
     CONSOLIDATE,
     *beside(CONSOLIDATE, claims, backed, hami, karpenter, spread),
+    plain("consolidate", reports.consolidate_in_order, quiet, variant="in-order", sizes=(8, 18)),
     *with_node_pools("consolidate", reports.consolidate, production_at_night),
     *in_each_form("consolidate", reports.consolidate, whole_cards_at_night),
     plain("consolidate-optimize", reports.consolidate_optimized, quiet),

@@ -94,6 +94,12 @@ def consolidate(objects: list[Json], counter: CallCounter, *options: str) -> Non
     assert any(node["moves"] for node in report["removable"])
 
 
+def consolidate_in_order(objects: list[Json], counter: CallCounter) -> None:
+    """At these sizes, a replay shows that one more node can go if its pods leave in turn."""
+    report = _report(counter, "consolidate", _dump(objects))
+    assert any(node.get("needsOrder") for node in report["removable"])
+
+
 def consolidate_optimized(objects: list[Json], counter: CallCounter) -> None:
     consolidate(objects, counter, *OPTIMIZE)
 

@@ -484,6 +484,11 @@ class Ledger:
         return items
 
 
+def has_unique_hosts(ledger: Ledger) -> bool:
+    """Return whether no nodes share the value of the hostname label, which makes them one host."""
+    return bool(np.bincount(ledger.hostname[: ledger.count])[1:].max(initial=0) <= 1)
+
+
 def labels_without_hostname(node: Node) -> tuple[tuple[str, str], ...]:
     """Return sorted labels without the hostname, so that nodes can share them."""
     return tuple(sorted(item for item in node.labels.items() if item[0] != HOSTNAME_LABEL))

@@ -7,12 +7,13 @@ the orders that tend to fail, then in random ones. An order's number fixes it, s
 repeatable.
 
 `lockstep` replays many orders at once. For what it does not model, `_Replay` runs the plugins
-themselves, one order at a time.
+themselves, one order at a time. `device_choices` spares it the extender's repeated results.
 """
 
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
-from itertools import compress
+from contextlib import suppress
+from itertools import batched, compress
 from typing import Final
 
 import msgspec
@@ -22,6 +23,7 @@ from msgspec.structs import replace
 from springtide.engine.placement.account import class_amounts
 from springtide.engine.placement.best_fit import by_score
 from springtide.engine.placement.classes import PodClass, PodClassifier
+from springtide.engine.placement.device_choices import DeviceChoices, depends_only_on_its_node
 from springtide.engine.placement.guarantee import (
     CLASSES_MAX,
     is_resource_only,
@@ -35,6 +37,7 @@ from springtide.engine.placement.lockstep.orders import (
     SAMPLE_ORDERS,
     JoinTiming,
     draw_orders,
+    draw_sequences,
 )
 from springtide.engine.placement.lockstep.problem import JOINS_MAX, Problem
 from springtide.engine.placement.lockstep.replay import PENDING, replay_orders
@@ -228,13 +231,44 @@ class SchedulerPredictor:
     ) -> bool:
         """Return whether all pods fit if those of `sequence` come in turn after the `first`."""
         workloads = self._workloads([*first, *sequence])
+        orders = min(QUICK_REPLAYS * (1 + len(first)), self._replays_max)
+        with suppress(NotModelledError):
+            return self._fits_in_lockstep(workloads, sequence, allowed, orders)
         batches = {pod.uid: (workload, [pod]) for workload in workloads for pod in workload.pods}
         replay, rng = _Replay(self, workloads, allowed, ()), np.random.RandomState(0)
-        for _ in range(min(QUICK_REPLAYS * (1 + len(first)), self._replays_max)):
+        for _ in range(orders):
             pods = (*(first[index] for index in rng.permutation(len(first))), *sequence)
             if not replay.run([batches[pod.uid] for pod in pods], JoinTiming.BEFORE, rng).fits:
                 return False
         return True
+
+    def _fits_in_lockstep(
+        self,
+        workloads: Sequence[Workload],
+        sequence: Sequence[Pod],
+        allowed: Bool | None,
+        orders: int,
+    ) -> bool:
+        """Replay the orders of `fits_in_order`. Raises `NotModelledError` before it spends cycles."""
+        problem = Problem(
+            workloads,
+            self.tables,
+            self.scorer,
+            allowed=_row_mask(self.overlay, allowed, 0),
+            existing=self.overlay.ledger.count,
+        )
+        turn_of = {pod.uid: turn for turn, pod in enumerate(sequence, 1)}
+        turns = np.array([turn_of.get(pod.uid, 0) for pod in problem.pods])
+        ranks = np.array(list(_queue_ranks(workloads).values()))
+        failed: list[bool] = []
+        for some in batched(range(orders), problem.orders_max, strict=False):
+            drawn = draw_sequences(problem, np.array(some), turns=turns, ranks=ranks)
+            failed += (replay_orders(problem, drawn).nodes == PENDING).any(axis=1).tolist()
+        # Cycles count as with the plugins, so the same number of pods can get an order either way.
+        cycles = len(problem.pods) * (failed.index(True) + 1 if any(failed) else orders)
+        is_complete = cycles <= self.cycles_left
+        self.cycles_left = max(0, self.cycles_left - cycles)
+        return is_complete and not any(failed)
 
     def _workloads(self, pods: Sequence[Pod]) -> list[Workload]:
         return self.scorer.workloads((pod, self._classifier.classify(pod)) for pod in pods)
@@ -429,6 +463,12 @@ class _Replay:
         self._index: PodLabelIndex | None = None
         self._placed: list[tuple[Workload, Pod, int]] = []
         self._indexed = 0
+        self._choices: DeviceChoices | None = None
+        classes = [workload.pod_class for workload in workloads]
+        # With many classes, few states would repeat, and their scores would take much memory.
+        may_repeat = not new_nodes and len(classes) <= CLASSES_MAX
+        if may_repeat and all(depends_only_on_its_node(item, self._tables) for item in classes):
+            self._choices = DeviceChoices(classes, self._tables, self._overlay, self._allowed)
 
     def likely(self) -> Prediction:
         total = sum(len(workload.pods) for workload in self._workloads)
@@ -489,6 +529,7 @@ class _Replay:
         """Try every batch once while `joins` arrive, and return the pods that do not fit."""
         unplaced: list[_Batch] = []
         blocked: set[Workload] = set()
+        holder = self._choices or self._overlay
         for position, (workload, pods) in enumerate(queue):
             if joins and rng is not None and rng.randint(len(queue) - position) < len(joins):
                 _join(joins)
@@ -498,7 +539,7 @@ class _Replay:
                 placements = self._choose(workload, len(pods) - done, rng)
                 for pod, placement in zip(pods[done:], placements, strict=False):
                     uid = f"predicted/{pod.uid}"
-                    self._overlay.hold(holding_of(uid, workload.pod_class, placement))
+                    holder.hold(holding_of(uid, workload.pod_class, placement))
                     self._placed.append((workload, pod, placement.row))
                 done += len(placements)
                 if not placements:
@@ -512,6 +553,8 @@ class _Replay:
     ) -> list[Placement]:
         """Run one scheduling cycle: return the placements of up to `count` pods."""
         tables, pod_class = self._tables, workload.pod_class
+        if self._choices is not None:
+            return self._choose_remembered(self._choices, pod_class)
         rows = tables.candidates(pod_class)
         rows = rows[self._allowed[rows]]
         if not len(rows):
@@ -532,6 +575,14 @@ class _Replay:
         placement = tables.first_fit(pod_class, by_score(rows, scores))
         return [] if placement is None else [placement]
 
+    def _choose_remembered(self, choices: DeviceChoices, pod_class: PodClass) -> list[Placement]:
+        rows, scores = choices.candidates(pod_class)
+        if not len(rows):
+            return []
+        self._predictor.cycles_left -= 1
+        placement = choices.take_first_fit(pod_class, by_score(rows, scores))
+        return [] if placement is None else [placement]
+
     def _sample(self, workload: Workload, rows: Rows, rng: np.random.RandomState) -> Rows:
         """Return the rows in random order; in a large cluster, only those that one search finds."""
         sample_size = nodes_to_find(
@@ -550,6 +601,8 @@ class _Replay:
         return self._index
 
     def _reset(self) -> None:
+        if self._choices is not None:
+            self._choices.reset()
         if self._index is not None:
             for workload, _, row in self._placed[: self._indexed]:
                 self._index.count(row, workload.indexed_pod, sign=-1)

@@ -30,6 +30,7 @@ from springtide.engine.scheduler.framework.pod_topology_spread import (
 )
 from springtide.engine.scheduler.framework.topology import Codes, topology_domains
 from springtide.model.columns import Bool, Int64, Interner, Rows, dot, sorted_unique
+from springtide.model.ledger import has_unique_hosts
 from springtide.model.node import HOSTNAME_LABEL
 from springtide.model.pod_label_index import PodScope
 
@@ -428,9 +429,7 @@ class RoomBounds:
 
     @cached_property
     def _has_unique_hosts(self) -> bool:
-        """Nodes may share the value of the label, and are then one host."""
-        ledger = self._ledger
-        return bool(np.bincount(ledger.hostname[: ledger.count])[1:].max(initial=0) <= 1)
+        return has_unique_hosts(self._ledger)
 
     def _read_constraints(self, index: int) -> list[PodScope]:
         """Record the class's conflicts, and return the pods that it counts beyond their own node."""

@@ -9,6 +9,7 @@ from typing import Final
 
 import msgspec
 import numpy as np
+from msgspec.structs import replace
 
 from springtide.engine.placement.lockstep.draws import Draw, uniform
 from springtide.engine.placement.lockstep.problem import JOINS_MAX, Problem
@@ -91,3 +92,11 @@ def draw_orders(
         due=np.sort(np.where(is_timed & (slots < joins[:, None]), due, pods + 1), axis=1),
         ranks=ranks[of],
     )
+
+
+def draw_sequences(problem: Problem, numbers: Rows, *, turns: Rows, ranks: Int64) -> Orders:
+    """Return orders without new nodes, in which pods come by their `turns` [P], and else at random."""
+    of, planned = problem.workload_of, np.zeros((len(numbers), 0), np.bool_)
+    orders = draw_orders(problem, numbers, planned, sizes=np.zeros_like(ranks), ranks=ranks)
+    keys = turns + uniform(Draw.PODS, numbers, np.arange(len(of)))
+    return replace(orders, pods=np.lexsort((keys, np.broadcast_to(-ranks[of], keys.shape))))
