@@ -1,39 +1,51 @@
-"""The wall time of `springtide why POD` on a real API server, against kubectl and a plain download.
+"""The reports on a real API server, over a line of 60 ms and 100 Mbit/s, beside kubectl.
 
-The pod fits no node, so the answer includes the search for a remedy. Each node has ten pods. On 20
-nodes, the command alternates seven times with `kubectl describe pod`. On 1,000 nodes, it alternates
-three times with a download of all nodes and pods, without pages or compression, which is the
-fastest way on loopback. Each figure compares the best runs.
+The cluster is that of `lived_in`. On 1,000 nodes, it has about 17,000 pods and 13,000 ReplicaSets,
+which the server sends as 145 MB of JSON. The server, the line and the command share the machine.
+
+The commands run three times in turn, and the fastest run of each counts. `kubectl get` saves the
+same kinds as JSON and as YAML, once. Each figure is the worse of two generated clusters.
 """
 
-import subprocess
+import json
+import os
 import sys
 import tempfile
-from collections.abc import Callable, Iterator, Mapping
-from contextlib import closing, contextmanager
-from functools import partial
-from http.client import HTTPSConnection
+from collections.abc import Iterator, Mapping
+from concurrent.futures import ProcessPoolExecutor
+from contextlib import contextmanager
+from operator import attrgetter
 from pathlib import Path
-from urllib.request import urlopen
-from uuid import uuid4
+from typing import NamedTuple
 
-from msgspec.json import encode
-
-from bench import clusters, kubectl_dump
 from bench.baseline import executables
-from bench.figure import Figure, wall_s
-from springtide.wire.k8s.api_resources import RESOURCES
-from tests.e2e.support.bulk import send_all
-from tests.e2e.support.commands import Object
+from bench.figure import Figure
+from bench.lived_in import lived_in_cluster
+from bench.remote_line import remote_line
+from bench.stored_cluster import install_crds, store
+from bench.subprocesses import CommandCost, run_command
+from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import MISSING, ControlPlane, assets, control_plane
 from tests.support.harness.polling import eventually
 from tools.kubectl import find_kubectl
 
-NAMESPACE, POD = "team-0", "too-large"
-PODS_PER_NODE = 10
-_RESOURCES = {resource.kind: resource for resource in RESOURCES if resource.kind != "ConfigMap"}
-_PUTS_PER_TRANSACTION = 100
-_SERVER_FIELDS = ("creationTimestamp", "managedFields", "resourceVersion", "uid")
+SEEDS = (841, 852)
+ROUND_TRIP_S, BITS_PER_S = 0.06, 100e6
+REPEAT = 3
+_NOT_FOUND = 2
+_KINDS = (
+    "nodes,pods,namespaces,services,configmaps,daemonsets,replicasets,statefulsets,jobs,pdb,pvc,pv,"
+    "storageclasses,csinodes,clusterqueues,localqueues,resourceflavors,workloads.kueue.x-k8s.io,"
+    "podgroups.scheduling.x-k8s.io"
+)
+
+
+class _Jobs(NamedTuple):
+    """The arguments that name a Job that runs, one that lacks GPUs, and one that does not exist."""
+
+    running: list[str]
+    waiting: list[str]
+    misspelt: list[str]
 
 
 def measure() -> Iterator[Figure]:
@@ -42,120 +54,112 @@ def measure() -> Iterator[Figure]:
         sys.exit(
             f"live_reports: {MISSING if kubectl else 'There is no kubectl: run `make kubectl`'}."
         )
-    with _cluster(programs, nodes=20) as plane:
-        describe = partial(_run, [str(kubectl), "describe", "pod", POD], plane, status=0)
-        yield from _compare("20 nodes", plane, "kubectl describe", describe, repeat=7)
-    with _cluster(programs, nodes=1000) as plane:
-        yield from _compare("1,000 nodes", plane, "download", partial(_download, plane), repeat=3)
+    by_seed = [list(_figures(programs, str(kubectl), seed)) for seed in SEEDS]
+    for figures in zip(*by_seed, strict=True):
+        yield max(figures, key=attrgetter("value"))
 
 
-def _compare(
-    size: str, plane: ControlPlane, peer: str, call: Callable[[], None], *, repeat: int
-) -> Iterator[Figure]:
-    calls: Mapping[str, Callable[[], None]] = {peer: call} | {
-        label: partial(_run, [program, "why", POD], plane, status=1)
-        for label, program in executables().items()
+def _figures(programs: Path, kubectl: str, seed: int) -> Iterator[Figure]:
+    with _cluster(programs, 20, seed) as (_, jobs):
+        yield from _questions("20 nodes, ", kubectl, jobs)
+    with _cluster(programs, 1000, seed) as (folder, jobs):
+        yield from _questions("", kubectl, jobs)
+        yield from _whole_cluster(kubectl, folder)
+
+
+def _questions(prefix: str, kubectl: str, jobs: _Jobs) -> Iterator[Figure]:
+    for label, name in jobs._asdict().items():
+        commands = {"kubectl describe": [kubectl, "describe", *name]}
+        commands |= {key: [program, "why", *name] for key, program in executables().items()}
+        costs = _fastest(commands, status_max=_NOT_FOUND if label == "misspelt" else 1)
+        own = costs.pop("current")
+        for peer, other in costs.items():
+            yield _ratio(f"{prefix}{label} job vs {peer}", own.wall_s, other.wall_s, "s")
+
+
+def _whole_cluster(kubectl: str, folder: Path) -> Iterator[Figure]:
+    program, saved = executables()["current"], str(folder / "snapshot.json")
+    dumps = {form: _dump(kubectl, folder / f"dump.{form}") for form in ("json", "yaml")}
+    arguments = {
+        "why": ["why"],
+        "usage": ["usage"],
+        "snapshot": ["snapshot", "-A", "--output-file", saved],
+        "snapshot --anonymise": ["snapshot", "-A", "--anonymise", "--output-file", saved],
+        **{form: ["why", "-f", str(folder / f"dump.{form}")] for form in dumps},
     }
-    rounds = [{label: wall_s(call) for label, call in calls.items()} for _ in range(repeat)]
-    best_s = {label: min(times[label] for times in rounds) for label in calls}
-    own_s = best_s.pop("current")
-    for label, other_s in best_s.items():
-        note = f"{own_s:.2f} s against {other_s:.2f} s"
-        yield Figure(f"{size} vs {label}", own_s / other_s, "times", note)
+    costs = _fastest({name: [program, *words] for name, words in arguments.items()})
+    for name in ("why", "usage"):
+        yield _ratio(f"{name} vs its CPU time", costs[name].wall_s, costs[name].cpu_s, "s")
+    for name in ("usage", "snapshot", "snapshot --anonymise"):
+        yield _ratio(f"{name} vs kubectl get", costs[name].wall_s, dumps["json"].wall_s, "s")
+    for name in ("snapshot", "snapshot --anonymise"):
+        yield _ratio(f"{name} vs why, memory", costs[name].peak_mib, costs["why"].peak_mib, "MiB")
+    yield _ratio("why on YAML vs JSON, CPU", costs["yaml"].cpu_s, costs["json"].cpu_s, "s")
 
 
-def _run(command: list[str], plane: ControlPlane, *, status: int) -> None:
-    # kubectl would keep its discovery cache in the user's home.
-    environment = {"KUBECONFIG": plane.kubeconfig("admin"), "HOME": str(plane.layout.folder)}
-    result = subprocess.run(
-        [*command, "-n", NAMESPACE],
-        env=environment,
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        check=False,
-    )
-    assert result.returncode == status, result.stderr
-    assert POD in result.stdout, result.stderr
+def _dump(kubectl: str, path: Path) -> CommandCost:
+    with path.open("wb") as output:
+        return run_command([kubectl, "get", _KINDS, "-A", "-o", path.suffix[1:]], output)
 
 
-def _download(plane: ControlPlane) -> None:
-    """Receive all nodes and pods in the fastest way on loopback: unpaginated and uncompressed."""
-    address = ("127.0.0.1", plane.layout.ports.api)
-    with closing(HTTPSConnection(*address, context=plane.trust)) as connection:
-        for path in ("/api/v1/nodes", "/api/v1/pods"):
-            connection.request("GET", path, headers={"Authorization": "Bearer admin-token"})
-            response = connection.getresponse()
-            assert response.status == 200
-            response.read()
+def _fastest(commands: Mapping[str, list[str]], status_max: int = 1) -> dict[str, CommandCost]:
+    costs: dict[str, list[CommandCost]] = {label: [] for label in commands}
+    for _ in range(REPEAT):
+        for label, command in commands.items():
+            costs[label].append(run_command(command, status_max=status_max))
+    return {label: min(runs, key=attrgetter("wall_s")) for label, runs in costs.items()}
+
+
+def _ratio(name: str, own: float, other: float, unit: str) -> Figure:
+    digits = 2 if unit == "s" else 0
+    return Figure(name, own / other, "times", f"{own:.{digits}f} against {other:.{digits}f} {unit}")
 
 
 @contextmanager
-def _cluster(programs: Path, *, nodes: int) -> Iterator[ControlPlane]:
-    with tempfile.TemporaryDirectory() as folder, control_plane(programs, Path(folder)) as plane:
-        populate(plane, nodes)
-        yield plane
+def _cluster(programs: Path, nodes: int, seed: int) -> Iterator[tuple[Path, _Jobs]]:
+    """Yield a folder and the jobs of a cluster, to which `KUBECONFIG` leads over the line."""
+    # After a compaction, the cache serves further pages only once an object has changed, as one does
+    # every second in a real cluster.
+    options = PlaneOptions(api_flags=["--etcd-compaction-interval=0"])
+    with (
+        tempfile.TemporaryDirectory() as name,
+        control_plane(programs, Path(name), options) as plane,
+    ):
+        jobs, folder = _populate(plane, nodes, seed), Path(name)
+        line = remote_line(plane.layout.ports.api, round_trip_s=ROUND_TRIP_S, bits_per_s=BITS_PER_S)
+        with line as port:
+            config = json.loads(Path(plane.kubeconfig("admin")).read_bytes())
+            config["clusters"][0]["cluster"]["server"] = f"https://127.0.0.1:{port}"
+            (folder / "remote").write_text(json.dumps(config))
+            os.environ["KUBECONFIG"] = str(folder / "remote")
+            os.environ["KUBECACHEDIR"] = str(folder / "cache")
+            yield folder, jobs
 
 
-def populate(plane: ControlPlane, nodes: int) -> None:
-    """Create the objects of `kubectl_dump` that a report reads, and the pod to explain."""
-    pending = clusters.pod(0, clusters.shapes(1)[0] | {"gpumem": 100_000}, placed=None)
-    pending["metadata"] |= {"name": POD, "namespace": NAMESPACE}
-    items = [*kubectl_dump.dump(nodes=nodes, pods=PODS_PER_NODE * nodes - 1)["items"], pending]
-    by_kind: dict[str, list[Object]] = {}
-    for item in items:
-        is_builtin = item["metadata"]["name"] in {"default", kubectl_dump.SYSTEM}
-        if item["kind"] in _RESOURCES and not is_builtin:
-            by_kind.setdefault(item["kind"], []).append(_as_submitted(item))
-    pods = by_kind.pop("Pod")
-    for objects in by_kind.values():
-        send_all(plane, "POST", [(_collection(item), item) for item in objects])
-    _create_pods(plane, pods)
-
-
-def _create_pods(plane: ControlPlane, pods: list[Object]) -> None:
-    """Submit one pod of each workload and phase, and write its replicas to etcd.
-
-    That takes a tenth of the time. The server lists pods from its cache either way.
-    """
-    stored: dict[tuple[str, str], Object] = {}
-    puts = []
-    for pod in pods:
-        metadata = pod["metadata"]
-        shape = metadata["labels"]["app"], pod["status"]["phase"]
-        if shape not in stored or metadata["name"] == POD:
-            plane.create(_collection(pod), pod)
-            # The server discards the status of a new pod.
-            stored[shape] = plane.request(
-                "PUT", f"{_collection(pod)}/{metadata['name']}/status", pod
-            )
-            continue
-        model = stored[shape]
-        replica = model | {
-            "metadata": model["metadata"] | metadata | {"uid": str(uuid4())},
-            "spec": model["spec"] | {"nodeName": pod["spec"].get("nodeName")},
-        }
-        key = f"/registry/pods/{metadata['namespace']}/{metadata['name']}"
-        puts.append({"requestPut": {"key": key.encode(), "value": encode(replica)}})
-    for start in range(0, len(puts), _PUTS_PER_TRANSACTION):
-        body = encode({"success": puts[start : start + _PUTS_PER_TRANSACTION]})
-        urlopen(f"{plane.layout.etcd_url}/v3/kv/txn", body, timeout=30).close()
+def _populate(plane: ControlPlane, nodes: int, seed: int) -> _Jobs:
+    install_crds(plane)
+    # A command's peak memory is at least that of the process that starts it.
+    with ProcessPoolExecutor(1) as pool:
+        jobs, pods = pool.submit(_store, plane.layout.etcd_url, nodes, seed).result()
     eventually(
         lambda: plane.request("GET", "/api/v1/pods?limit=1")["metadata"],
-        lambda listed: listed.get("remainingItemCount") == len(pods) - 1,
+        lambda listed: listed.get("remainingItemCount") == pods - 1,
     )
+    return jobs
 
 
-def _as_submitted(item: Object) -> Object:
-    for name in _SERVER_FIELDS:
-        item["metadata"].pop(name, None)
-    item.get("status", {}).pop("qosClass", None)
-    spec = item["spec"].get("template", item)["spec"] if "spec" in item else {}
-    if "volumes" in spec:
-        # A claim replaces the empty directory of the same name.
-        spec["volumes"] = spec["volumes"][-1:]
-    return item
-
-
-def _collection(item: Object) -> str:
-    return _RESOURCES[item["kind"]].path("v1", item["metadata"].get("namespace", ""))
+def _store(etcd_url: str, nodes: int, seed: int) -> tuple[_Jobs, int]:
+    """Return the jobs to ask about, and the number of pods."""
+    objects = lived_in_cluster(nodes, seed)
+    store(etcd_url, objects)
+    jobs = [item for item in objects if item["kind"] == "Job"]
+    running = next(job["metadata"] for job in jobs if job["status"].get("ready"))
+    # One that has its quota comes first, since its answer includes the search for a remedy.
+    unready = (job for job in jobs if not job["status"].get("ready"))
+    waiting = min(unready, key=lambda job: job["spec"]["suspend"])["metadata"]
+    names = _Jobs(
+        running=["-n", running["namespace"], f"job/{running['name']}"],
+        waiting=["-n", waiting["namespace"], f"job/{waiting['name']}"],
+        misspelt=["-n", running["namespace"], f"job/{running['name']}x"],
+    )
+    return names, sum(item["kind"] == "Pod" for item in objects)

@@ -22,14 +22,14 @@ def best_runs(commands: Mapping[str, Sequence[str]], *, repeat: int) -> dict[str
 
 
 def run_command(
-    command: Sequence[str], output: int | IO[bytes] = subprocess.DEVNULL
+    command: Sequence[str], output: int | IO[bytes] = subprocess.DEVNULL, *, status_max: int = 1
 ) -> CommandCost:
     started_s = time.perf_counter()
     with subprocess.Popen(command, stdout=output, stderr=subprocess.PIPE) as process:
         errors = process.stderr.read()
         _, status, usage = os.wait4(process.pid, 0)
     # Exit status 1 is a result: some pods do not fit.
-    assert os.waitstatus_to_exitcode(status) in {0, 1}, errors
+    assert 0 <= os.waitstatus_to_exitcode(status) <= status_max, errors
     assert b"Traceback" not in errors, errors
     wall_s = time.perf_counter() - started_s
     return CommandCost(usage.ru_utime + usage.ru_stime, wall_s, usage.ru_maxrss / 1024)

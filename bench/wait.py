@@ -23,7 +23,7 @@ from pathlib import Path
 from statistics import median
 
 from bench.figure import Figure, process_cpu_s, process_peak_mib
-from bench.live_reports import NAMESPACE, populate
+from bench.wait_cluster import NAMESPACE, populate
 from tests.e2e.support.controlplane import MISSING, ControlPlane, assets, control_plane
 from tests.support.harness.polling import eventually
 

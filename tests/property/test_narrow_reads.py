@@ -178,3 +178,18 @@ def test_a_namespace_may_have_the_name_of_a_kind(cluster):
 
     with cluster([*RUNNING, namespace, lives.pod("train", None, namespace="job")]) as ask:
         assert ask("job/train", "-n", "ml")[0].startswith("Pod job/train is on node n0")
+
+
+def test_a_later_phase_is_planned_among_all_pods(cluster):
+    with cluster([*lives.nodes(1), *lives.phased_job_set()]) as ask:
+        text, whole, _ = ask("jobset/w", "-n", "ml")
+
+    assert (whole, "has yet to start its replicated job train" in text) == (1, True)
+
+
+@pytest.mark.parametrize(("reason", "whole"), [("UnexpectedAdmissionError", 1), ("Evicted", 0)])
+def test_a_pod_that_was_refused_its_devices_is_compared_with_all(cluster, reason, whole):
+    refused = lives.pod("bare", None, status={"phase": "Failed", "reason": reason})
+
+    with cluster([*lives.nodes(1), refused]) as ask:
+        assert ask("bare", "-n", "ml")[1] == whole

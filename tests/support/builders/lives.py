@@ -5,6 +5,7 @@ from tests.support.builders.statuses import NOON, at
 
 LONG_AGO = at(-10_000)
 TEMPLATE = {"template": {"spec": pod_spec(8)}}
+ROLE = "jobset.sigs.k8s.io/replicatedjob-name"
 
 
 def nodes(count=3):
@@ -99,3 +100,17 @@ def event(about, reason, message, last, *, first=None, count=1, by="kubelet", is
         "lastTimestamp": last,
         "count": count,
     }
+
+
+def phased_job_set(after="Complete", later=None, **first_pod):
+    """Return the JobSet, the Job of its first phase, and that Job's pod."""
+    template = {"spec": TEMPLATE | {"parallelism": 1, "completions": 1}}
+    second = {
+        "name": "train",
+        "dependsOn": [{"name": "load", "status": after}],
+        "template": {"spec": {"template": {"spec": later or pod_spec(8)}}},
+    }
+    spec = {"replicatedJobs": [{"name": "load", "template": template}, second]}
+    owner = stored("jobset.x-k8s.io/v1alpha2", "JobSet", "w", spec)
+    first = job(name="w-load-0", owner=owner, labels={ROLE: "load"})
+    return [owner, first, pod("w-load-0-0", first, labels={ROLE: "load"}, **first_pod)]

@@ -33,6 +33,7 @@ if TYPE_CHECKING:
 
 _ENGINE: Final = "springtide.apps.why.run"
 """Takes about as long to import as a small cluster to list, and is unused if an extender answers."""
+_VERDICTS: Final = "springtide.apps.why.job_verdicts"
 _WAITING_MAX: Final = {"table": ROWS_MAX, "name": ROWS_MAX}
 _LISTED_MAX: Final = 100
 
@@ -136,7 +137,7 @@ def _evaluate(
             events_in=flags.selection.namespaces,
             named=flags.pods,
             session=session,
-            preload=[_ENGINE],
+            preload=[_ENGINE, _VERDICTS] if any(map(is_job_name, flags.pods)) else [_ENGINE],
             choose=choose,
         )
 

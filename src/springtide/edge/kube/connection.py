@@ -9,6 +9,7 @@ import os
 import ssl
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import ExitStack, asynccontextmanager, suppress
+from functools import partial
 from types import TracebackType
 from typing import Final, Self
 from urllib.parse import quote, urlencode
@@ -34,10 +35,10 @@ from springtide.edge.kube.http_connection import (
 )
 from springtide.edge.kube.impersonation import Impersonation
 from springtide.edge.kube.kubeconfig import load_kubeconfig
-from springtide.edge.kube.pool import ConnectionPool
+from springtide.edge.kube.pool import ConnectionPool, start_of_body
 from springtide.edge.kube.retry_after import send_honouring_retry_after
 from springtide.edge.kube.server_clock import ServerClock
-from springtide.edge.kube.transport import JSON, ApiRequest, ApiResponse, Query
+from springtide.edge.kube.transport import JSON, START_BYTES, ApiRequest, ApiResponse, Query
 from springtide.edge.machine import MachineWallClock
 from springtide.edge.timeouts import SharedTimeout
 
@@ -187,8 +188,7 @@ class KubeConnection:
         if not isinstance(body, bytes):
             body = b"" if body is None else msgspec.json.encode(body)
         bytes_max = RESPONSE_BYTES_MAX if is_read else WRITE_RESPONSE_BYTES_MAX
-        # A large page on a slow link takes as long as it needs, while it keeps arriving.
-        on_data = timeout.restart if is_read else None
+        on_data = partial(_on_data, request, timeout) if is_read else None
         return self._pool.send(
             request.method, _target(request), headers, body, bytes_max, on_data=on_data
         )
@@ -294,6 +294,15 @@ class KubeConnection:
             f"{self.server} cannot be reached: {reason}. Check that it is running, and verify the "
             f"address and certificates in the kubeconfig.{proxy}"
         )
+
+
+def _on_data(request: ApiRequest, timeout: SharedTimeout, arriving: HttpConnection) -> None:
+    # A large page on a slow link takes as long as it needs, while it keeps arriving.
+    timeout.restart()
+    if request.start is not None and not request.start.done():
+        start = start_of_body(arriving, START_BYTES)
+        if len(start) == START_BYTES:
+            request.start.set_result(start)
 
 
 def _target(request: ApiRequest) -> str:

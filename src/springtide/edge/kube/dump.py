@@ -25,6 +25,7 @@ from springtide.edge.cluster.errors import (
 from springtide.edge.kube.connection import ConnectionOptions, KubeConnection
 from springtide.edge.kube.discovery import ApiDiscovery
 from springtide.edge.kube.pagination import iter_bodies, list_pages
+from springtide.edge.kube.read_ahead import reading_ahead
 from springtide.edge.kube.request_limit import RequestLimit
 from springtide.edge.kube.retry import ApiBackoff
 from springtide.edge.kube.session import ClusterSession, run_connected
@@ -109,8 +110,8 @@ class _Lister:
         self._backoff = backoff
         self._progress = progress
         self._choose = choose
-        self._get = RequestLimit(connection).get
-        self._discovery = ApiDiscovery(self._get, backoff)
+        self._limit = RequestLimit(connection)
+        self._discovery = ApiDiscovery(self._limit.get, backoff)
 
     async def dump(
         self,
@@ -143,7 +144,7 @@ class _Lister:
         return msgspec.structs.replace(dump, only_namespaces=chosen.result())
 
     async def _namespaces(self) -> frozenset[str]:
-        return frozenset(await self._choose(self._get)) if self._choose else frozenset()
+        return frozenset(await self._choose(self._limit.get)) if self._choose else frozenset()
 
     async def _list(
         self,
@@ -162,11 +163,12 @@ class _Lister:
         try:
             for namespace in namespaces:
                 part = msgspec.structs.replace(resource, versions=versions, namespace=namespace)
-                if queue is None:
-                    pages += await list_pages(self._get, part, backoff=self._backoff)
-                    continue
-                async for page in iter_bodies(self._get, part, versions[0], backoff=self._backoff):
-                    await queue.put(page)
+                async with reading_ahead(self._limit.send) as get:
+                    if queue is None:
+                        pages += await list_pages(get, part, backoff=self._backoff)
+                        continue
+                    async for page in iter_bodies(get, part, versions[0], backoff=self._backoff):
+                        await queue.put(page)
             if queue is not None:
                 await queue.put(b"")
         except NotServedError as error:

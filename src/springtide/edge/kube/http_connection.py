@@ -13,6 +13,8 @@ _FINAL_STATUS_MIN: Final = 200
 _FRAMING_HEADERS: Final = (b"content-length", b"transfer-encoding")
 """Without these, the body ends when the server closes the connection."""
 
+type BodyObserver = Callable[[HttpConnection], None]
+
 
 class InvalidResponseError(ConnectionError):
     """The response is not valid HTTP."""
@@ -54,7 +56,7 @@ class HttpConnection(asyncio.Protocol):
         )
         self._parts: list[bytes] = []
         self._bytes_max: int | None = None
-        self._on_data: Callable[[], None] | None = None
+        self._on_data: BodyObserver | None = None
         self._is_complete = True
         self._waiter: asyncio.Future[None] | None = None
 
@@ -63,7 +65,7 @@ class HttpConnection(asyncio.Protocol):
         return self.error is None and not self.transport.is_closing()
 
     async def request(
-        self, message: bytes, bytes_max: int | None, on_data: Callable[[], None] | None = None
+        self, message: bytes, bytes_max: int | None, on_data: BodyObserver | None = None
     ) -> None:
         """Send a request and wait for the response. Raises `ConnectionError`.
 
@@ -77,6 +79,10 @@ class HttpConnection(asyncio.Protocol):
             self.transport.write(message)
         while not (self._is_complete or (bytes_max is None and self.status)):
             await self._progress()
+
+    def peek(self) -> bytes:
+        """Return the part of the body that has arrived."""
+        return b"".join(self._parts)
 
     def take(self) -> bytes:
         """Remove and return the part of the body that has arrived."""
@@ -178,7 +184,7 @@ class HttpConnection(asyncio.Protocol):
     def on_body(self, part: bytes) -> None:
         self._parts.append(part)
         if self._on_data is not None:
-            self._on_data()
+            self._on_data(self)
 
     def on_message_complete(self) -> None:
         if self.status:

@@ -19,7 +19,7 @@ from springtide.wire.k8s.api_resources import ApiResource
 
 PAGE_OBJECTS: Final = 500
 PAGE_OBJECTS_MAX: Final = 5000
-PAGE_BYTES: Final = 12 << 20
+PAGE_BYTES: Final = 8 << 20
 RESTARTS_MAX: Final = 2
 
 
@@ -122,8 +122,9 @@ async def iter_pages(
             raise MalformedApiResponseError(
                 f"The list of {path} returned a repeated continue token."
             )
+        if len(seen) == 1:
+            limit = max(limit, min(limit * page_bytes // len(body), PAGE_OBJECTS_MAX))
         seen.add(token)
-        limit = max(page_objects, min(limit * page_bytes // len(body), PAGE_OBJECTS_MAX))
 
 
 def _page(body: bytes, path: str) -> ListPage:

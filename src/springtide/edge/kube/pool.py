@@ -3,12 +3,13 @@
 import asyncio
 import zlib
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from typing import Final
 from urllib.parse import quote, urljoin
 
 from springtide.edge.kube.dialer import Dialer
 from springtide.edge.kube.http_connection import (
+    BodyObserver,
     HttpConnection,
     InvalidResponseError,
     OversizedResponseError,
@@ -52,7 +53,7 @@ class ConnectionPool:
         body: bytes,
         bytes_max: int,
         *,
-        on_data: Callable[[], None] | None = None,
+        on_data: BodyObserver | None = None,
     ) -> ApiResponse:
         """Return the complete response, whatever its status. `on_data` sees its body arrive."""
         async with self._write_slots if method in {"POST", "PATCH"} else self._other_slots:
@@ -102,7 +103,7 @@ class ConnectionPool:
         body: bytes,
         bytes_max: int | None,
         *,
-        on_data: Callable[[], None] | None = None,
+        on_data: BodyObserver | None = None,
     ) -> HttpConnection:
         """Return the connection that has the final response."""
         url, target = self._server, self._server.target + target
@@ -145,7 +146,7 @@ class ConnectionPool:
         url: Url,
         message: bytes,
         bytes_max: int | None,
-        on_data: Callable[[], None] | None,
+        on_data: BodyObserver | None,
         *,
         is_read: bool,
     ) -> HttpConnection:
@@ -183,6 +184,16 @@ class ConnectionPool:
                 return connection
             connection.abort()
         return None
+
+
+def start_of_body(connection: HttpConnection, size: int) -> bytes:
+    """Return up to `size` bytes of a response that is still arriving. `send` reports its faults."""
+    if not _encoding(connection):
+        return connection.peek()[:size]
+    try:
+        return zlib.decompressobj(_GZIP).decompress(connection.peek(), size)
+    except zlib.error:
+        return bytes(size)
 
 
 def _encoding(connection: HttpConnection) -> str:

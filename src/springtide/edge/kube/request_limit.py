@@ -24,8 +24,10 @@ class RequestLimit:
         self._slots = asyncio.Semaphore(CONCURRENCY_MAX)
 
     async def get(self, path: str, query: Query) -> ApiResponse:
+        return await self.send(ApiRequest(method="GET", path=path, query=query))
+
+    async def send(self, request: ApiRequest) -> ApiResponse:
         """Return the response of any status, once `Retry-After` is honoured. Raises `ClusterError`."""
-        request = ApiRequest(method="GET", path=path, query=query)
         return await send_honouring_retry_after(self._try, request, write_s_max=0)
 
     async def _try(self, request: ApiRequest) -> ApiResponse:

@@ -1,5 +1,6 @@
 """The transport protocol for an API server. `KubeConnection` implements it over HTTP."""
 
+import asyncio
 from collections.abc import Mapping, Sequence
 from contextlib import AbstractAsyncContextManager
 from typing import Any, Final, Protocol
@@ -11,6 +12,7 @@ Query = Sequence[tuple[str, str]]
 JSON: Final = "application/json"
 MERGE_PATCH: Final = "application/merge-patch+json"
 APPLY_PATCH: Final = "application/apply-patch+yaml"
+START_BYTES: Final = 1024
 
 
 class ApiResponse(msgspec.Struct, frozen=True, kw_only=True):
@@ -21,12 +23,15 @@ class ApiResponse(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ApiRequest(msgspec.Struct, frozen=True, kw_only=True):
+    """The `start` of a GET gets the first `START_BYTES` of the body, before the rest has arrived."""
+
     method: str
     path: str
     query: Query = ()
     body: Mapping[str, Any] | bytes | None = None
     content_type: str = JSON
     headers: Mapping[str, str] = {}
+    start: asyncio.Future[bytes] | None = None
 
 
 class ApiGet(Protocol):

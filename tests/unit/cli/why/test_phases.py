@@ -4,25 +4,10 @@ import pytest
 
 from tests.support.builders import lives as life
 from tests.support.builders.gpu_clusters import plain_node
+from tests.support.builders.lives import phased_job_set
 from tests.support.builders.queued_jobs import pod_spec
 from tests.support.builders.statuses import NOON
 from tests.support.harness.reports import Reports
-
-ROLE = "jobset.sigs.k8s.io/replicatedjob-name"
-
-
-def job_set(after="Complete", later=None, **first_pod):
-    """Return the JobSet, the Job of its first phase, and that Job's pod."""
-    template = {"spec": life.TEMPLATE | {"parallelism": 1, "completions": 1}}
-    second = {
-        "name": "train",
-        "dependsOn": [{"name": "load", "status": after}],
-        "template": {"spec": {"template": {"spec": later or pod_spec(8)}}},
-    }
-    spec = {"replicatedJobs": [{"name": "load", "template": template}, second]}
-    owner = life.stored("jobset.x-k8s.io/v1alpha2", "JobSet", "w", spec)
-    job = life.job(name="w-load-0", owner=owner, labels={ROLE: "load"})
-    return [owner, job, life.pod("w-load-0-0", job, labels={ROLE: "load"}, **first_pod)]
 
 
 @pytest.fixture
@@ -36,27 +21,29 @@ def why(tmp_path, capsys):
 
 
 def test_job_whose_first_phase_runs_passes_and_is_still_waited_for(why):
-    code, job = why([*life.nodes(1), *job_set()])
+    code, job = why([*life.nodes(1), *phased_job_set()])
 
     assert (code, job["verdict"], job["outlook"]) == (0, "Scheduled", "Waiting")
     assert job["answer"] == "It runs, with 1 pod, and has yet to start its replicated job train."
 
 
 def test_job_whose_first_phase_is_not_ready_fails(why):
-    objects = job_set(status=life.running(NOON, is_ready=False))
+    objects = phased_job_set(status=life.running(NOON, is_ready=False))
 
     assert why([*life.nodes(1), *objects])[0] == 1
 
 
 def test_job_whose_later_phase_fits_no_node_fails(why):
-    code, job = why([*life.nodes(1), *job_set(later=pod_spec(16))], "--allow-waiting")
+    code, job = why([*life.nodes(1), *phased_job_set(later=pod_spec(16))], "--allow-waiting")
 
     assert (code, job["cause"]["kind"]) == (1, "LaterStep")
 
 
 def test_job_whose_second_job_is_due_and_has_no_pod_fails(why):
-    objects = job_set("Ready")
-    due = life.job(name="w-train-0", owner=objects[0], labels={ROLE: "train"}, status={"active": 1})
+    objects = phased_job_set("Ready")
+    due = life.job(
+        name="w-train-0", owner=objects[0], labels={life.ROLE: "train"}, status={"active": 1}
+    )
 
     code, job = why([*life.nodes(2), *objects, due])
 
@@ -65,7 +52,7 @@ def test_job_whose_second_job_is_due_and_has_no_pod_fails(why):
 
 def from_zero(after, later, *, is_requested=True):
     """Return the job on a cluster without GPUs, where its first pod has triggered a scale-up."""
-    objects = job_set(after, later, since=NOON, node="", status=life.rejected(NOON))
+    objects = phased_job_set(after, later, since=NOON, node="", status=life.rejected(NOON))
     message = "pod triggered scale-up: [{gpu 0->1 (max: 4)}]"
     request = life.event(objects[-1], "TriggeredScaleUp", message, NOON, by="cluster-autoscaler")
     return [plain_node("cpu"), *objects, *([request] if is_requested else [])]

@@ -238,11 +238,12 @@ def _matches(
 ) -> Iterator[Sequence[Pod]]:
     """Yield the pods of each job of this name."""
     pods = [pod for pod in (*decoded.pods, *decoded.manifests) if pod.namespace == namespace]
-    keys = [key for key in decoded.workloads if key[1:] == (kind, namespace, name)]
+    workloads = {key: item for key, item in decoded.workloads.items() if key.namespace == namespace}
+    keys = [key for key in workloads if key[1:] == (kind, namespace, name)]
     if item := capacity_objects(decoded).get(f"{kind}/{namespace}/{name}"):
         yield pods_of(decoded, item)
     elif keys:
-        owned = Ownership(decoded.workloads, pods).pods
+        owned = Ownership(workloads, pods).pods
         # Objects of unknown kinds may stand between a workload and its pods.
         marked = [p for p in pods if (kind, name) in {marked_job(p), marked_job(p, TOP_MARK)}]
         for key in (key for key in keys if group in {"", key.group}):

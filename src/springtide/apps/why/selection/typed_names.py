@@ -27,7 +27,7 @@ def resolve_names(
     """Return the selection with a kind in the name of each job. Raises `UnknownJobError`."""
     if not selection.pods:
         return selection
-    resolver = _Resolver(decoded, selection.namespace)
+    resolver = _Resolver(decoded, selection)
     names = selection.pods
     if knows_jobs or is_pod_kind(names[0]):
         names = resolver.joined(names)
@@ -37,10 +37,13 @@ def resolve_names(
 
 
 class _Resolver:
-    def __init__(self, decoded: DecodedInput, namespace: str) -> None:
+    def __init__(self, decoded: DecodedInput, selection: PodSelection) -> None:
         self._decoded = decoded
-        self._namespace = namespace
-        self._pods = {pod.key for pod in (*decoded.pods, *decoded.manifests)}
+        self._namespace = selection.namespace
+        namespaces = selection.namespaces
+        pods = tuple(pod for pod in decoded.pods if pod.namespace in namespaces)
+        self._own = replace(decoded, pods=pods)
+        self._pods = {pod.key for pod in (*pods, *decoded.manifests)}
 
     def joined(self, words: tuple[str, ...]) -> tuple[str, ...]:
         """Return `KIND A B` as `KIND/A KIND/B`. As for kubectl, only the first word is a kind."""
@@ -65,12 +68,12 @@ class _Resolver:
             return name
         # Not by `key_of`, which would drop the `pod/` that rules out a workload.
         key = name if "/" in name else key_of(name, self._namespace)
-        known = known_jobs(self._decoded)
+        known = known_jobs(self._own)
         # In `jobs/train`, `jobs` is a namespace only if there is no such Job.
         if self._has_kind(name) and job_label(name, self._namespace) in map(typed_name, known):
             return name
         # A child often has its parent's name, such as the JobSet of a TrainJob.
-        for jobs in (main_jobs(self._decoded), known):
+        for jobs in (main_jobs(self._own), known):
             matches = sorted(typed_name(job) for job in jobs if "/".join(job[1:]) == key)
             if len(matches) > 1:
                 raise UnknownJobError(
