@@ -12,7 +12,6 @@ from springtide.base.timestamps import parse_timestamp
 from springtide.cli.options import ClusterOptions
 from springtide.cli.ui.live import PageInput
 from springtide.edge.kube.mirror import ObjectMirror
-from springtide.edge.kube.transport import ApiRequest
 from springtide.state.registry import PlacementPolicies
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.api_resources import planning_resources
@@ -43,8 +42,8 @@ class RecordingBuilder(ReportBuilder):
 class _Connection(DirectTransport):
     name = "test"
 
-    async def get(self, path, query):
-        return await self.send(ApiRequest(method="GET", path=path, query=query))
+    async def try_once(self, request):
+        return await self.send(request)
 
 
 class LivePage:

@@ -5,7 +5,7 @@ ask for, so a wrong guess costs time, and changes no answer.
 """
 
 import asyncio
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import partial
 from itertools import chain
@@ -101,15 +101,23 @@ def _is_worth_narrowing(selection: PodSelection) -> bool:
 
 def _object_names(selection: PodSelection) -> set[str]:
     """Return the names without their kinds and namespaces."""
+    return {name.rpartition("/")[2] for name in _joined(selection)}
+
+
+def _joined(selection: PodSelection) -> Sequence[str]:
+    """Return `KIND A B` as `KIND/A KIND/B`."""
     first, *others = selection.pods
-    words = others if others and is_kind(first) else selection.pods
-    return {word.rpartition("/")[2] for word in words}
+    return [f"{first}/{name}" for name in others] if others and is_kind(first) else selection.pods
 
 
 def _own_namespaces(selection: PodSelection) -> set[str]:
     """Return the default namespace, and those in `KIND/NAMESPACE/NAME`."""
     named = (name.split("/")[-2] for name in selection.pods if name.count("/") > 1)
     return {selection.namespace or DEFAULT_NAMESPACE, *named}
+
+
+def _likely_namespaces(selection: PodSelection) -> set[str]:
+    return {namespace_of(name, selection.namespace) for name in _joined(selection)}
 
 
 async def _given(namespaces: Collection[str], _get: ApiGet) -> Collection[str]:
@@ -121,11 +129,10 @@ async def _first_look(selection: PodSelection, get: ApiGet) -> Collection[str]:
     # In `a/b`, `a` is a namespace or a kind.
     own = _own_namespaces(selection)
     doubtful = sorted(filter(is_namespace, selection.namespaces - own))
-    likely = {namespace_of(name, selection.namespace) for name in selection.pods}
     unbound = replace(PODS, field_selector="spec.nodeName=")
-    lists = (replace(unbound, namespace=name) for name in sorted(filter(is_namespace, likely)))
+    likely = sorted(filter(is_namespace, _likely_namespaces(selection)))
     pods, jobs, replies = await asyncio.gather(
-        _list(get, lists),
+        _list(get, (replace(unbound, namespace=name) for name in likely)),
         _list(get, _named_jobs(selection)),
         asyncio.gather(*(get(f"/api/v1/namespaces/{name}", ()) for name in doubtful)),
     )
@@ -141,13 +148,11 @@ async def _first_look(selection: PodSelection, get: ApiGet) -> Collection[str]:
 
 def _named_jobs(selection: PodSelection) -> Iterator[ApiResource]:
     """Yield a list for each name. One without a kind is most likely a Job's."""
-    for word in selection.pods:
+    for word in _joined(selection):
         name, namespace = word.rpartition("/")[2], namespace_of(word, selection.namespace)
-        kind, group = parse_kind(word) or parse_kind(selection.pods[0]) or (JOBS.kind, "")
-        if not (is_subdomain(name) and is_namespace(namespace)):
-            continue
+        kind, group = parse_kind(word) or (JOBS.kind, JOBS.group)
         for resource in _LOCAL:
-            if resource.kind == kind and group in {"", resource.group}:
+            if resource.kind == kind and group in {"", resource.group} and is_namespace(namespace):
                 yield replace(resource, namespace=namespace, field_selector=f"metadata.name={name}")
 
 
@@ -172,13 +177,14 @@ def _namespaces_of_namesakes(
     ]
     with translate_errors():
         found = session.run(lambda connection: _list(RequestLimit(connection).get, lists))
-    return {item.metadata.namespace for item in found} - decoded.only_namespaces
+    namespaces = {item.metadata.namespace for item in found} - decoded.only_namespaces
+    return set(filter(is_namespace, namespaces))
 
 
 def _has_neighbours(selection: PodSelection, decoded: DecodedInput) -> bool:
     """Return whether the namespace of each name has any pod or workload."""
     used = {pod.namespace for pod in decoded.pods} | {key.namespace for key in decoded.workloads}
-    return all(namespace_of(name, selection.namespace) in used for name in selection.pods)
+    return _likely_namespaces(selection) <= used
 
 
 async def _list(get: ApiGet, resources: Iterable[ApiResource]) -> list[_Object]:

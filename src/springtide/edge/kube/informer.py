@@ -39,6 +39,7 @@ from springtide.edge.cluster.kinds import TypedResource, WatchScope
 from springtide.edge.cluster.port import EventHandler
 from springtide.edge.kube.discovery import ApiDiscovery
 from springtide.edge.kube.pagination import PAGE_OBJECTS, RESTARTS_MAX, ListPage, iter_pages
+from springtide.edge.kube.read_ahead import reading_ahead
 from springtide.edge.kube.retry import WAIT_MAX_S, ApiBackoff, Sleep
 from springtide.edge.kube.transport import ApiRequest, ApiResponse, ApiTransport, Query
 from springtide.edge.kube.version_index import ObjectHeader, VersionDelta, VersionIndex
@@ -86,6 +87,7 @@ class Informer[T]:
     """With `poll_s`, a kind that may be listed but not watched is listed again at that interval.
 
     One that `notices_restore` asks for the server's version whenever its watches have been quiet.
+    With `page_bytes`, the pages of a list grow to that size, which takes fewer round trips.
     """
 
     def __init__(
@@ -98,7 +100,9 @@ class Informer[T]:
         timing: InformerTiming,
         poll_s: float = 0.0,
         notices_restore: bool = True,
+        page_bytes: int = 0,
     ) -> None:
+        self._page_bytes = page_bytes
         self.is_polling = False
         self._poll_s = poll_s
         self._notices_restore = notices_restore
@@ -197,17 +201,19 @@ class Informer[T]:
     async def _list(self, *, page_objects: int) -> None:
         listed: set[str] = set()
         version = ""
-        listing = iter_pages(
-            self._get,
-            self._path,
-            self._query,
-            backoff=self._timing.backoff,
-            page_objects=page_objects,
-        )
-        async with aclosing(listing):
-            async for page, _ in listing:
-                version = page.version
-                await self._process_page(page, listed)
+        async with reading_ahead(self._transport.send) as get:
+            listing = iter_pages(
+                get,
+                self._path,
+                self._query,
+                backoff=self._timing.backoff,
+                page_objects=page_objects,
+                page_bytes=self._page_bytes,
+            )
+            async with aclosing(listing):
+                async for page, _ in listing:
+                    version = page.version
+                    await self._process_page(page, listed)
         for key in self._index.missing_from(listed):
             await self._on_deleted(key)
         self._last_version = version

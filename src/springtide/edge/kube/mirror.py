@@ -31,7 +31,8 @@ from springtide.edge.kube.discovery import ApiDiscovery
 from springtide.edge.kube.dump import ClusterDump, essential_message, is_unserved
 from springtide.edge.kube.factory import machine_timing
 from springtide.edge.kube.informer import Informer
-from springtide.edge.kube.pagination import PAGE_OBJECTS
+from springtide.edge.kube.pagination import PAGE_BYTES, PAGE_OBJECTS
+from springtide.edge.kube.request_limit import RequestLimit
 from springtide.edge.kube.session import ClusterSession
 from springtide.edge.machine import MachineWallClock
 from springtide.wire.k8s.api_resources import EVENTS, ApiResource
@@ -114,11 +115,12 @@ class ObjectMirror:
         As for `dump_cluster`, a forbidden resource is an error only if it is essential.
         """
         self._name, self._clock = connection.name, connection.clock
-        discovery = ApiDiscovery(connection.get, self._timing.backoff)
+        limit = RequestLimit(connection)
+        discovery = ApiDiscovery(limit.get, self._timing.backoff)
         informers: dict[ApiResource, Informer[bytes] | ClusterError] = {}
 
         async def read(resource: ApiResource) -> None:
-            informers[resource] = await self._listed(connection, discovery, resource)
+            informers[resource] = await self._listed(limit, discovery, resource)
 
         try:
             async with asyncio.TaskGroup() as group:
@@ -185,7 +187,7 @@ class ObjectMirror:
             await asyncio.wait(self._tasks)
 
     async def _listed(
-        self, connection: KubeConnection, discovery: ApiDiscovery, resource: ApiResource
+        self, limit: RequestLimit, discovery: ApiDiscovery, resource: ApiResource
     ) -> Informer[bytes] | ClusterError:
         """Return an informer that has listed the resource, or why the cluster is read without it."""
         informer = None
@@ -194,7 +196,7 @@ class ObjectMirror:
             if not versions:
                 return NotServedError(f"The cluster does not serve {resource.name}.")
             informer = Informer(
-                connection,
+                limit,
                 TypedResource(replace(resource, versions=versions), raw),
                 partial(self._receive, resource),
                 scope=WatchScope(namespace=resource.namespace, fields=resource.field_selector),
@@ -202,6 +204,7 @@ class ObjectMirror:
                 poll_s=POLL_S,
                 # Most kinds are always quiet, and each check is a list.
                 notices_restore=resource.is_essential,
+                page_bytes=PAGE_BYTES,
             )
             self._objects[resource] = defaultdict(dict)
             await informer.sync()

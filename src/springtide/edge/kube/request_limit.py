@@ -5,11 +5,12 @@ rejected requests were repeated at once, most of them would be rejected again.
 """
 
 import asyncio
+from contextlib import AbstractAsyncContextManager
 from typing import Final
 
 from springtide.edge.kube.connection import KubeConnection
 from springtide.edge.kube.retry_after import send_honouring_retry_after
-from springtide.edge.kube.transport import ApiRequest, ApiResponse, Query
+from springtide.edge.kube.transport import ApiRequest, ApiResponse, ApiStream, Query
 
 CONCURRENCY_MAX: Final = 20
 _THROTTLED: Final = 429
@@ -29,6 +30,10 @@ class RequestLimit:
     async def send(self, request: ApiRequest) -> ApiResponse:
         """Return the response of any status, once `Retry-After` is honoured. Raises `ClusterError`."""
         return await send_honouring_retry_after(self._try, request, write_s_max=0)
+
+    def stream(self, path: str, query: Query) -> AbstractAsyncContextManager[ApiStream]:
+        """Open a watch. Like the API server, this does not count it."""
+        return self._connection.stream(path, query)
 
     async def _try(self, request: ApiRequest) -> ApiResponse:
         await self._slots.acquire()

@@ -123,7 +123,7 @@ def test_a_name_unknown_to_the_extender_is_looked_up_in_the_cluster(
 
     assert code == 2
     assert message in capsys.readouterr().err
-    assert server.count("/api/v1/pods") == 1
+    assert server.count("/api/v1/namespaces/team/pods")
 
 
 @pytest.mark.parametrize(

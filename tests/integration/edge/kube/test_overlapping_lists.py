@@ -79,7 +79,7 @@ async def test_an_expired_page_fails_only_after_those_before_it():
     with pytest.raises(GoneError):  # noqa: PT012
         async with reading_ahead(SlowPages(expires_at=3).send) as get:
             async for page in iter_bodies(get, PODS, "v1", backoff=BACKOFF):
-                pages.append(page)  # noqa: PERF401
+                pages.append(page)
 
     assert len(pages) == 3
 
