@@ -171,8 +171,12 @@ def _explain(
     flags: WhyFlags, decoded: DecodedInput, stopwatch: Stopwatch, reporter: Reporter
 ) -> tuple[WhyReport, float]:
     from springtide.apps.why.run import run  # noqa: PLC0415 - see _ENGINE
+    from springtide.apps.why.selection.typed_names import require_jobs  # noqa: PLC0415 - as above
     from springtide.state.present import present_s  # noqa: PLC0415 - as above
 
+    # Stored jobs need no evaluation to be found, which would be a fifth of the time for a typo.
+    if decoded.only_namespaces:
+        require_jobs(decoded, flags.selection)
     decoded = resolve_groups(decoded, label=flags.input.group_by_label)
     stopwatch.end_reading()
     report = run(decoded, _request(flags, decoded), clock=stopwatch.clock, onlooker=reporter)

@@ -12,7 +12,8 @@ from springtide.edge.kube.connection import KubeConnection
 from springtide.edge.kube.retry_after import send_honouring_retry_after
 from springtide.edge.kube.transport import ApiRequest, ApiResponse, ApiStream, Query
 
-CONCURRENCY_MAX: Final = 20
+CONCURRENCY_MAX: Final = 24
+"""Enough for the lists that need no discovery to leave at once."""
 _THROTTLED: Final = 429
 
 

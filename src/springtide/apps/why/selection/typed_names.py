@@ -16,6 +16,7 @@ from springtide.apps.why.selection.pod_names import (
     is_pod_kind,
     key_of,
 )
+from springtide.apps.why.selection.pod_selection import select_jobs
 from springtide.state.pod_owners import cron_job
 from springtide.state.reporting.text import join_words
 from springtide.wire.documents import DecodedInput
@@ -34,6 +35,11 @@ def resolve_names(
     if knows_jobs:
         names = tuple(resolver.newest_run(resolver.with_kind(name)) for name in names)
     return replace(selection, pods=names)
+
+
+def require_jobs(decoded: DecodedInput, selection: PodSelection) -> None:
+    """Raise `UnknownJobError` if a name has a kind, and the input has no such job."""
+    select_jobs(decoded, resolve_names(decoded, selection))
 
 
 class _Resolver:
