@@ -41,6 +41,7 @@ _LIST_ERRORS: Final = (
     kube.NotServedError,
     msgspec.ValidationError,
 )
+_NO_JOBS: Final = frozenset({"LimitRange", "LocalQueue", "PersistentVolumeClaim", "ResourceQuota"})
 _LOCAL: Final = (*(resource for resource in RESOURCES if resource.is_local), DEPLOYMENTS)
 
 
@@ -168,7 +169,7 @@ def _namespaces_of_namesakes(
     selection: PodSelection, decoded: DecodedInput, session: kube.ClusterSession
 ) -> set[str]:
     """Return the unread namespaces in which a pod or a workload has one of the names."""
-    kinds = decoded.listed_kinds | {DEPLOYMENTS.kind}
+    kinds = (decoded.listed_kinds | {DEPLOYMENTS.kind}) - _NO_JOBS
     lists = [
         replace(resource, field_selector=f"metadata.name={name}")
         for name in sorted(_object_names(selection))
@@ -197,4 +198,6 @@ async def _list(get: ApiGet, resources: Iterable[ApiResource]) -> list[_Object]:
                 found += msgspec.json.decode(page, type=_Page).items or ()
         return found
 
-    return list(chain.from_iterable(await asyncio.gather(*map(objects, resources))))
+    # Trying the versions in turn would cost a round trip for each that is not served.
+    lists = (replace(item, versions=(version,)) for item in resources for version in item.versions)
+    return list(chain.from_iterable(await asyncio.gather(*map(objects, lists))))
