@@ -187,7 +187,9 @@ def test_lists_every_kind_and_no_secrets(tmp_path: Path) -> None:
     with api_server(OBJECTS) as server:
         read_from(server, tmp_path)
 
-    assert {request.path for request in server.requests} >= set(server.lists) - {PATHS["Deployment"]}
+    assert {request.path for request in server.requests} >= set(server.lists) - {
+        PATHS["Deployment"]
+    }
     assert not any("secret" in request.path for request in server.requests)
 
 
