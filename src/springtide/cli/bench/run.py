@@ -14,9 +14,11 @@ from springtide.cli.exit_codes import UNREACHABLE, CommandError
 from springtide.cli.flags import Flags
 from springtide.cli.output.formats import DisplayFlags, as_json, print_report
 from springtide.cli.output.progress import open_reporter
+from springtide.cli.output_files import check_outputs
 from springtide.edge import sweep
 from springtide.edge.files import check_writable, write, write_parts
 from springtide.edge.machine import MachineClock, cores
+from springtide.wire.source import InputSource
 
 FAILED = 1
 
@@ -62,6 +64,7 @@ def execute(flags: BenchFlags) -> int:
     started_s = clock.monotonic_s()
     with open_reporter(flags.display.verbosity) as reporter:
         request, runner = _request(flags)
+        _check_outputs(flags.files, request)
         try:
             outcome = run(request, runner, reporter=reporter)
         except (sweep.DaskUnreachableError, sweep.WorkerDiedError) as error:
@@ -103,6 +106,22 @@ def _request(flags: BenchFlags) -> tuple[BenchRequest, sweep.Sweep]:
         done_by=done_by,
     )
     return request, runner
+
+
+def _check_outputs(files: FileFlags, request: BenchRequest) -> None:
+    """Only the request knows the bundled files, and those that `--replay` leads to."""
+    sources: list[InputSource | None] = [request.nodes]
+    for trace in request.traces:
+        sources += (trace.pods, trace.placements)
+    if request.recording is not None:
+        sources += (request.recording.arrivals, request.recording.ranks)
+    outputs: dict[str, Iterable[str | None]] = {
+        "--json": [files.json_file],
+        "--curve": [files.curve],
+        "--placements": [files.placements],
+        "--plot": files.plots,
+    }
+    check_outputs(outputs, also_read=[source.name for source in sources if source is not None])
 
 
 def _with_placements(trace: BenchTrace, prefix: str) -> BenchTrace:

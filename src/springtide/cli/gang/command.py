@@ -134,6 +134,7 @@ def simulate(ctx: click.Context, /, **options: Any) -> None:
     input, 3 cluster unreachable, 4 access denied.
     """
     from springtide.cli.gang import run  # noqa: PLC0415 - keeps --help fast
+    from springtide.cli.output_files import check_outputs  # noqa: PLC0415 - keeps --help fast
 
     if ctx.get_parameter_source("cached_images") is ParameterSource.DEFAULT:
         options["cached_images"] = None
@@ -143,6 +144,7 @@ def simulate(ctx: click.Context, /, **options: Any) -> None:
             ctx.fail(f"--{name} must be a number from 0 to 1.")
     if flags.pull_time > 24 * 3600:
         ctx.fail("--pull-time must be at most 24h.")
+    check_outputs({"--svg": [flags.svg]})
     report = run.print_simulation(flags)
     if any(problem.is_blocking for problem in report.problems):
         ctx.exit(INCOMPLETE)

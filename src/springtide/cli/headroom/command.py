@@ -103,10 +103,12 @@ Exit codes: 0 success, 1 incomplete result, 2 invalid usage or input, 3 cluster 
 @click.pass_context
 def headroom(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> None:
     from springtide.cli.headroom import run  # noqa: PLC0415 - keeps --help fast
+    from springtide.cli.output_files import check_outputs  # noqa: PLC0415 - keeps --help fast
 
     flags = run.HeadroomFlags.from_options(options)
     if flags.chart and flags.display.output not in TABLE_FORMATS:
         ctx.fail(f"--chart cannot be combined with -o {flags.display.output}; use --svg FILE.")
+    check_outputs({"--svg": [flags.svg]})
     report = run.execute(flags)
     if not allow_incomplete and any(problem.is_blocking for problem in report.problems):
         ctx.exit(INCOMPLETE)

@@ -12,6 +12,7 @@ from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.output import formats
 from springtide.cli.output.stderr import write_error
 from springtide.cli.output.terminal import standard_output
+from springtide.cli.output_files import check_outputs
 from springtide.edge import files
 from springtide.replicas.apps.manifests import (
     LintFinding,
@@ -227,15 +228,21 @@ def _write(settings: ReplicaSettings, options: ManifestOptions, flags: Mapping[s
         standard_output().write(formats.as_documents(documents, output))
         return
     # kubectl does not recurse by default, so it will not apply the patch as an object.
-    _write_files(f"{folder}/{PATCHES}", (compose_patch(settings, options),), output)
-    _write_files(folder, documents, output)
+    patches = f"{folder}/{PATCHES}"
+    contents = _file_contents(patches, (compose_patch(settings, options),), output)
+    contents |= _file_contents(folder, documents, output)
+    check_outputs({"--output-dir": [folder, *contents]})
+    files.make_folder(patches)
+    for path, data in contents.items():
+        files.write(path, data)
     write_error(f"Wrote {len(documents)} objects and a patch to {folder}.")
 
 
-def _write_files(
+def _file_contents(
     folder: str, documents: Iterable[Document], output: Literal["yaml", "json"]
-) -> None:
-    files.make_folder(folder)
+) -> dict[str, bytes]:
+    contents = {}
     for document in documents:
         text = formats.as_documents((document,), output)
-        files.write(f"{folder}/{document['kind'].lower()}.{output}", f"{text}\n".encode())
+        contents[f"{folder}/{document['kind'].lower()}.{output}"] = f"{text}\n".encode()
+    return contents

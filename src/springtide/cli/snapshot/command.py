@@ -63,9 +63,11 @@ FORMATS: Final = ("json", "yaml")
 @verbose_option
 @click.pass_context
 def snapshot(ctx: click.Context, /, **options: Any) -> None:
+    from springtide.cli.output_files import check_outputs  # noqa: PLC0415 - keeps --help fast
     from springtide.cli.snapshot import run  # noqa: PLC0415 - keeps --help fast
 
     flags = run.SnapshotFlags.from_options(options)
     if flags.anonymise and flags.keep_arguments:
         ctx.fail("--anonymise and --keep-arguments are mutually exclusive.")
+    check_outputs({"--output-file": [flags.output_file]})
     run.save(flags)

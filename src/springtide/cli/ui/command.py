@@ -54,8 +54,8 @@ denied.
 )
 @click.option(
     "--export",
-    type=click.Path(dir_okay=False),
-    help="Write the page to one self-contained HTML file and exit.",
+    type=click.Path(dir_okay=False, allow_dash=True),
+    help="Write the page to one self-contained HTML file, or with '-' to standard output, and exit.",
 )
 @previous_option
 @policy_options
@@ -63,9 +63,11 @@ denied.
 @verbose_option
 @click.pass_context
 def ui(ctx: click.Context, /, **options: Any) -> None:
+    from springtide.cli.output_files import check_outputs  # noqa: PLC0415 - keeps --help fast
     from springtide.cli.ui import run  # noqa: PLC0415 - keeps --help fast
 
     flags = run.UiFlags.from_options(options)
     if flags.export is not None and flags.port:
         ctx.fail("--export starts no server; remove --port.")
+    check_outputs({"--export": [flags.export]})
     run.execute(flags)

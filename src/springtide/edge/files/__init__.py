@@ -10,6 +10,7 @@ from springtide.edge.files.errors import (
 )
 from springtide.edge.files.reader import (
     SOURCE_BYTES_MAX,
+    find_input,
     read,
     read_file,
     read_lazily,
@@ -26,6 +27,7 @@ __all__ = [
     "FileUnreadableError",
     "FileUnwritableError",
     "check_writable",
+    "find_input",
     "make_folder",
     "read",
     "read_file",

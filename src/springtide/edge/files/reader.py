@@ -11,7 +11,7 @@ import re
 import stat
 import zlib
 from collections.abc import Callable, Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from functools import partial
 from itertools import chain, islice
 from typing import BinaryIO, Final
@@ -93,6 +93,26 @@ def read_one_document(path: str, stdin: BinaryIO) -> tuple[Origin, object]:
     return documents[0]
 
 
+def find_input(file: str, paths: Sequence[str], stdin: BinaryIO) -> str | None:
+    """Return the name under which `read` takes this file from the paths, if it does.
+
+    Raises `FileError`.
+    """
+    if not os.path.isfile(file):
+        return None
+    for path in paths:
+        names = [path]
+        if path != STDIN and os.path.isdir(path):
+            names = [entry.path for entry in _entries(path) if _has_input_suffix(entry)]
+        for name in names:
+            # A missing input is reported when it is read.
+            with suppress(OSError):
+                status = os.fstat(stdin.fileno()) if name == STDIN else os.stat(name)
+                if os.path.samestat(status, os.stat(file)):
+                    return STDIN_NAME if name == STDIN else name
+    return None
+
+
 class _FileReader:
     """Reads the paths of one command within one budget of streamed bytes.
 
@@ -139,18 +159,8 @@ class _FileReader:
         return sources
 
     def _walk(self, folder: str, *, root: str) -> Iterator[InputSource]:
-        try:
-            with os.scandir(folder) as listing:
-                entries = sorted(listing, key=lambda entry: entry.name)
-        except OSError as error:
-            raise _file_error(folder, error) from error
-        for entry in entries:
-            if entry.name.startswith("."):
-                continue
-            # Following directory symlinks could loop.
-            if entry.is_dir(follow_symlinks=False):
-                yield from self._walk(entry.path, root=root)
-            elif entry.name.lower().endswith(SUFFIXES):
+        for entry in _entries(folder):
+            if _has_input_suffix(entry):
                 yield self._source(entry.path, entry.path, is_discovered=True)
             elif not self._is_explicit(entry.path) and (reason := _unread_reason(entry.path, root)):
                 yield InputSource(entry.path, b"", is_discovered=True, unread_reason=reason)
@@ -220,6 +230,27 @@ class _FileReader:
                 )
                 raise FileTooLargeError(name, message)
             yield chunk
+
+
+def _entries(folder: str) -> Iterator[os.DirEntry[str]]:
+    """Yield what a directory and its subdirectories hold, in path order."""
+    try:
+        with os.scandir(folder) as listing:
+            entries = sorted(listing, key=lambda entry: entry.name)
+    except OSError as error:
+        raise _file_error(folder, error) from error
+    for entry in entries:
+        if entry.name.startswith("."):
+            continue
+        # Following directory symlinks could loop.
+        if entry.is_dir(follow_symlinks=False):
+            yield from _entries(entry.path)
+        else:
+            yield entry
+
+
+def _has_input_suffix(entry: os.DirEntry[str]) -> bool:
+    return entry.name.lower().endswith(SUFFIXES)
 
 
 @contextmanager
