@@ -2,6 +2,7 @@
 
 from collections.abc import Callable, Iterable, Sequence
 from functools import partial
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -11,9 +12,19 @@ from springtide.edge import kube
 from springtide.edge.kube.mirror import ObjectMirror
 from springtide.wire.documents import DecodedInput, InputDecoder
 from springtide.wire.k8s.api_resources import EVENTS, ApiResource
+from springtide.wire.k8s.input_events import Events
 from springtide.wire.k8s.installation import DEPLOYMENTS
 from springtide.wire.k8s.watched_objects import KINDS, Objects, WatchedObjects
 from springtide.wire.source import InputSource
+
+
+class _DecodedCopy(NamedTuple):
+    """The `decoder` has read only the nodes and the pods. The `dump` has the other kinds."""
+
+    decoder: InputDecoder
+    dump: kube.ClusterDump
+    events: Events
+    event_errors: Sequence[Exception]
 
 
 class MirroredInput:
@@ -34,6 +45,7 @@ class MirroredInput:
         self._namespace = namespace
         self._with_preferences = with_preferences
         self._watched: WatchedObjects | None = None
+        self._latest: _DecodedCopy | None = None
 
     def capture(self) -> Callable[[], DecodedInput]:
         """Copy the cluster as it is now, and return the function that decodes the copy.
@@ -61,15 +73,18 @@ class MirroredInput:
 
         decoder = InputDecoder(with_preferences=self._with_preferences, namespace=self._namespace)
         decoder.start_from(watched.collector)
-        decoder.reader.read([*self._files, *dump.sources])
-        decoded = decoder.finish()
-
         optional = DEPLOYMENTS.kind, EVENTS.kind
         denied = tuple(item for item in dump.denied if item.kind not in optional)
         unserved = tuple(item for item in dump.unserved if item.kind not in optional)
-        decoded = cluster_input.as_live(decoded, replace(dump, denied=denied, unserved=unserved))
+        dump = replace(dump, denied=denied, unserved=unserved)
         errors = [error for api, error in self._mirror.unread.items() if api.kind == EVENTS.kind]
-        decoded = cluster_input.with_events(decoded, watched.events, errors)
+        self._latest = _DecodedCopy(decoder, dump, watched.events, errors)
+        return self._finish(self._latest, self._files)
+
+    def _finish(self, copy: _DecodedCopy, files: Sequence[InputSource]) -> DecodedInput:
+        decoded = copy.decoder.with_sources([*files, *copy.dump.sources]).finish()
+        decoded = cluster_input.as_live(decoded, copy.dump)
+        decoded = cluster_input.with_events(decoded, copy.events, copy.event_errors)
         return cluster_input.add_published_groups(decoded, self._cluster)
 
 

@@ -40,6 +40,7 @@ from springtide.wire import configurations, priorities, snapshot_marker, yaml
 from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
 from springtide.wire.errors import MalformedDocumentError, MalformedObjectError
+from springtide.wire.forking import fork
 from springtide.wire.gang_records import PublishedRecords, decode_published, is_gang_status
 from springtide.wire.k8s import pool_kinds
 from springtide.wire.k8s.admission_input import (
@@ -322,6 +323,12 @@ class InputDecoder:
         """Take nodes and pods that are decoded already. Call it before reading any source."""
         self._objects.start_from(watched)
 
+    def with_sources(self, sources: Sequence[InputSource]) -> InputDecoder:
+        """Return a decoder that has also read these sources. This one stays as it is."""
+        other = fork(self)
+        other.reader.read(sources)
+        return other
+
     def finish(
         self,
         *,
@@ -333,9 +340,7 @@ class InputDecoder:
         submitted = tuple(self._manifests.manifests())
 
         def finished(reading: int) -> ObjectCollector:
-            objects = (
-                self._objects.fork() if self._objects.has_workload_manifests else self._objects
-            )
+            objects = fork(self._objects) if self._objects.has_workload_manifests else self._objects
             objects.finish(
                 self._kueue_config,
                 with_queued_pods=with_queued_pods,

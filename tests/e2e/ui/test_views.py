@@ -226,6 +226,7 @@ def test_a_device_is_found_by_its_pod_and_survives_a_reload(page, url, cluster):
     page.get_by_label("Search").press_sequentially(pod["name"])
     expect(page.locator(".label")).to_have_text(["gpu-l4-00006"])
     page.locator("canvas").click(position={"x": 50, "y": 28})
+    page.keyboard.press("Escape")
     page.keyboard.press("ArrowRight")
     page.reload()
 
@@ -270,8 +271,10 @@ def test_capacity_equals_plan_headroom_and_consolidate(page, mixed_url, cli, mix
 
     open_view(page, f"{mixed_url}#view=capacity")
 
-    expect(page.locator(".lead")).to_have_text([plan["summary"], removal["summary"]])
+    expect(page.locator(".lead")).to_have_text([removal["summary"], plan["summary"]])
     assert cards(page, "New nodes") == new_nodes(plan)
+    if len(removal["removable"]) > 5:
+        page.get_by_text("nodes and their moves").click()
     assert cards(page, "Removable nodes") == [
         [node["name"], *(f"{move['pod']}→ {move['node']}" for move in node["moves"])]
         for node in removal["removable"]
@@ -319,16 +322,9 @@ def test_pasted_manifest_gets_the_verdict_of_why(page, mixed_url, cli, mixed, tm
 
     form.get_by_role("link", name="A manifest").click()
     form.get_by_role("textbox").fill(manifest)
-    form.get_by_role("button", name="Plan").click()
+    form.get_by_role("button", name="Check").click()
 
-    expect(form).to_contain_text(verdict["answer"])
-
-
-def test_what_if_explains_an_invalid_size(page, url, errors):
-    page.goto(f"{url}#view=capacity&size=gpumen%3D1")
-
-    expect(region(page, "What if")).to_contain_text("Did you mean gpumem?")
-    assert "400" in errors.pop()
+    expect(form).to_contain_text(verdict["answer"].removeprefix("It"))
 
 
 def test_ranks_equal_the_gang_plan(page, serve, cli):

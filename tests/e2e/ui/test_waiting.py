@@ -16,7 +16,7 @@ pytestmark = pytest.mark.e2e
 
 EXAMPLE = Path(__file__).parents[3] / "examples/ml-platform"
 MARKUP = "<img src=x onerror=alert(1)>"
-PHONE_WIDTH = 390
+PHONE_WIDTH = 360
 
 
 @pytest.fixture

@@ -28,9 +28,9 @@ from tests.support.harness.prometheus_history import Series, prometheus_with
 pytestmark = pytest.mark.e2e
 
 LABELS = {"NotRunning": "Not running", "LowUse": "Low use"}
-# Returns the node and the shape of each cell that is not dimmed, at the map's largest scale.
+# Returns the node and the shape of each cell that is not hidden, at the map's largest scale.
 SHOWN_CELLS = """() => {
-    const dimmed = getComputedStyle(document.documentElement).getPropertyValue("--dimmed");
+    const hidden = getComputedStyle(document.documentElement).getPropertyValue("--panel");
     const hex = (pixel) => [0, 8, 16].map((n) => (256 + (pixel >> n & 255)).toString(16).slice(1));
     return [...document.querySelectorAll(".label")].flatMap((label) => {
         const context = label.parentNode.querySelector("canvas").getContext("2d");
@@ -38,7 +38,7 @@ SHOWN_CELLS = """() => {
         return [0, 1, 2, 3].flatMap((cell) => {
             const image = context.getImageData(left + 38 * cell, top, 34, 34);
             const pixels = [...new Uint32Array(image.data.buffer)];
-            if (!pixels[0] || `#${hex(pixels[0]).join("")}` === dimmed) return [];
+            if (!pixels[0] || `#${hex(pixels[0]).join("")}` === hidden) return [];
             const shape = pixels.map((pixel) => Number(pixel === pixels[0])).join("");
             return [[label.textContent.split(" ").at(-1), shape]];
         });

@@ -61,7 +61,11 @@ class LivePage:
         self.store, self.builder, self.data = object_store.ObjectStore(), RecordingBuilder(), {}
         self.api, self.now_s = GuardedApi(self.store), parse_timestamp(NOON)
         self.builder.wall_clock = SimpleNamespace(unix_s=lambda: self.now_s)
-        self.feed = ReportFeed(self.builder, PageStatus(source="test", read_s=0, is_live=True))
+        status = PageStatus(source="test", read_s=0, is_live=True)
+        self.feed = ReportFeed(self.builder, status, self._read_with)
+
+    async def _read_with(self, manifest):
+        return await self._source.read_with(manifest)
 
     def load(self, items):
         """Create the objects of the kinds that are served."""
@@ -83,7 +87,7 @@ class LivePage:
         connection, cluster = _Connection(self.api), ClusterOptions(namespace="default")
         connection.clock = self.builder.wall_clock
         async with aclosing(ObjectMirror(retries=True)) as mirror, asyncio.TaskGroup() as group:
-            source = PageInput(mirror, connection, cluster, files)
+            source = self._source = PageInput(mirror, connection, cluster, files)
             await source.open()
             namespace = cluster.autoscaler_namespace
             self.watcher = watch.ClusterWatcher(mirror, source, self.feed, namespace)

@@ -186,7 +186,8 @@ def _amount(value: str, part: str, text: str) -> Quantity:
     try:
         amount = parse(value)
     except MalformedQuantityError as error:
-        raise InvalidAskError(f"--requests {text}: {part}: {error}") from error
+        reason = f'"{value}" is not a quantity; use a value such as 500m or 16Gi.'
+        raise InvalidAskError(f"--requests {text}: {reason}") from error
     if amount.nano < 0:
         raise InvalidAskError(f"--requests {text}: {part} must not be negative.")
     return amount

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Callable, Collection
+from collections.abc import AsyncIterator, Awaitable, Callable, Collection
 from contextlib import suppress
 from math import inf
 from typing import Final, Never
@@ -22,8 +22,10 @@ from springtide.apps.ui.reports import (
     encode_sections,
 )
 from springtide.apps.why.wait import pacing
+from springtide.base.errors import SpringtideError
 from springtide.edge.json_log import Log, log_exception
 from springtide.wire.documents import DecodedInput
+from springtide.wire.source import InputSource
 
 HEARTBEAT_S: Final = 5.0
 """The page treats a longer silence as a lost connection."""
@@ -31,11 +33,24 @@ ANSWER_AGE_S: Final = 60.0
 """Answers count in minutes."""
 
 
-class ReportFeed:
-    """Holds the latest reports. A slow browser skips versions, so nothing queues up."""
+class NotReadError(SpringtideError):
+    """A question came before the first state of the cluster."""
 
-    def __init__(self, builder: ReportBuilder, status: PageStatus) -> None:
+
+class ReportFeed:
+    """Holds the latest reports. A slow browser skips versions, so nothing queues up.
+
+    `read_with` returns the latest input as a command would read it with one more file.
+    """
+
+    def __init__(
+        self,
+        builder: ReportBuilder,
+        status: PageStatus,
+        read_with: Callable[[InputSource], Awaitable[DecodedInput]],
+    ) -> None:
         self.builder = builder
+        self._read_with = read_with
         self._status = status
         self._decoded = DecodedInput()
         self._reports: Reports = {}
@@ -48,7 +63,7 @@ class ReportFeed:
         self._wanted = Counter[str]()
         self._changed, self._has_work = asyncio.Event(), asyncio.Event()
         self._subscribed = asyncio.Event()
-        self._what_if_lock = asyncio.Lock()
+        self._answer_lock = asyncio.Lock()
         self._is_closed = False
         self._browsers = 0
         self._aged_s = inf
@@ -66,7 +81,8 @@ class ReportFeed:
         self, decoded: DecodedInput, counts: Reports, *, read_s: float, is_new: bool
     ) -> None:
         """Publish the counts of a state. If it `is_new`, the simulations are out of date."""
-        self._decoded, self._status = decoded, replace(self._status, read_s=read_s)
+        self._decoded = decoded
+        self._status = replace(self._status, read_s=read_s, present_s=counts["presentS"])
         if is_new:
             self._version, self._aged_s = self._version + 1, inf
         self._has_work.set()
@@ -108,10 +124,18 @@ class ReportFeed:
         self._is_closed = True
         self._changed.set()
 
-    async def what_if[T](self, compute: Callable[[DecodedInput], T]) -> T:
-        """Run a function of the latest input in a thread, one at a time."""
-        async with self._what_if_lock:
-            return await asyncio.to_thread(compute, self._decoded)
+    async def answer[T](
+        self, compute: Callable[[DecodedInput], T], manifest: InputSource | None = None
+    ) -> T:
+        """Run a function of the latest input, with any manifest, in a thread, one at a time."""
+        if not self._reports:
+            raise NotReadError("The cluster has not been read yet. Ask again in a moment.")
+        async with self._answer_lock:
+            decoded = self._decoded
+            if manifest is not None:
+                decoded = await self._read_with(manifest)
+                decoded = await asyncio.to_thread(self.builder.with_groups, decoded)
+            return await asyncio.to_thread(compute, decoded)
 
     async def simulate(self, log: Log) -> Never:
         """Keep the simulations current that a browser needs."""
@@ -181,7 +205,7 @@ class ReportFeed:
 
     def _ages(self) -> dict[str, str]:
         # A file's jobs do not age. A cluster's do, even while nothing is counted again.
-        now_s = self._reports["presentS"]
+        now_s = self._status.present_s
         if self._status.is_live:
             now_s = self.builder.wall_clock.unix_s()
         return self.builder.ages(self._reports["waiting"], now_s)

@@ -19,6 +19,7 @@ from springtide.apps.plan.report import PlanReport
 from springtide.apps.plan.run import PlanRequest, SolvedPlan, report_and_plan
 from springtide.apps.ui import what_if
 from springtide.apps.ui.advice import CountedUsage, advised, counted_usage, simulate_savings
+from springtide.apps.ui.answers import LISTED_MAX, Answers, answers_of, name_for_why
 from springtide.apps.ui.attention import attention
 from springtide.apps.ui.autoscaler import autoscaler_state
 from springtide.apps.ui.device_models import DeviceModel, device_models
@@ -29,6 +30,7 @@ from springtide.apps.ui.under_way import under_way
 from springtide.apps.ui.under_way_nodes import node_requests
 from springtide.apps.ui.waiting import (
     QueueQuotas,
+    Verdicts,
     WaitingJob,
     list_request,
     pending_jobs,
@@ -39,13 +41,12 @@ from springtide.apps.usage.devices import DeviceLister
 from springtide.apps.usage.run import UsageCounter
 from springtide.apps.usage.samples.history import Measurement
 from springtide.apps.usage.savings import working_nodes
-from springtide.apps.why.report import JobWhy, WhyReport
+from springtide.apps.why.report import WhyReport
 from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.run import evaluate_stages, explain_stages
-from springtide.apps.why.selection.job_selection import SelectedJob, new_jobs
+from springtide.apps.why.run import run as why
 from springtide.apps.why.selection.pod_names import PodSelection
 from springtide.apps.why.selection.pod_selection import runs_well
-from springtide.apps.why.selection.typed_names import resolve_names
 from springtide.apps.why.selection.waiting import unscheduled_jobs, with_scheduled
 from springtide.base.clock import WallClock
 from springtide.base.escaping import escape_json_controls
@@ -107,21 +108,16 @@ Sections = dict[str, msgspec.Raw]
 class PageStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """Where the data is from and when it was read. `stale` is why it may be out of date.
 
+    The data shows the cluster at `present_s`, which is 0 if nothing in it has a time.
     The simulations in `updating` are missing, or describe an earlier state than the counts.
     """
 
     source: str
     read_s: float
+    present_s: float = 0.0
     is_live: bool = False
     stale: str = ""
     updating: tuple[str, ...] = ()
-
-
-class WhatIf(msgspec.Struct, frozen=True):
-    """The plan for the cluster with more jobs, and the verdicts on those."""
-
-    plan: PlanReport
-    jobs: list[JobWhy]
 
 
 class _Planned(msgspec.Struct, frozen=True):
@@ -264,8 +260,7 @@ class ReportBuilder:
                 return self._planned.report
             case "verdicts":
                 planned, self._planned = self._planned, None
-                report, due_s = self._why(decoded, list_request(decoded), planned)
-                return verdicts_of(report, decoded, due_s)
+                return self._verdicts(decoded, planned)
             case "models":
                 return self._models(decoded)
             case "quotas":
@@ -282,33 +277,35 @@ class ReportBuilder:
                 assert name == "gangs", name
                 return self._gangs.report(decoded, self.wall_clock.unix_s())
 
-    def explain_job(self, decoded: DecodedInput, label: str) -> JobWhy | None:
-        """Return the answer of `why` for this job alone, or None if it no longer waits."""
+    def explain_job(self, decoded: DecodedInput, label: str) -> Answers:
+        """Return the answer of `why` for one job or pod. Raises `UnknownNameError`."""
+        names = PodSelection(pods=(name_for_why(label),))
+        # A bare pod gets a verdict only as one of the request's jobs.
         jobs = [job for job in pending_jobs(decoded) if job.label == label]
-        if not jobs:
-            return None
-        # A bare pod is named by its key, and gets a verdict only as one of the request's jobs.
-        names = resolve_names(
-            decoded, PodSelection(pods=(label.removeprefix("Pod/"),)), knows_jobs=True
-        )
         request = WhyRequest(names=names, jobs=with_scheduled(jobs, decoded.pods))
-        return next(iter(self._why(decoded, request, None)[0].jobs), None)
+        return answers_of(self._ask(decoded, request))
 
-    def plan_pods(self, decoded: DecodedInput, size: str, count: int, model: str = "") -> WhatIf:
-        """Answer for `count` more pods. Raises the errors of `with_pods`."""
-        more = what_if.with_pods(decoded, size, count, model, self.policies)
-        return self._what_if(decoded, more, unscheduled_jobs(more.manifests[-count:]))
+    def explain_manifests(self, decoded: DecodedInput) -> Answers:
+        """Return the answer of `why -f` for an input with manifests."""
+        request = WhyRequest(waiting_max=LISTED_MAX, is_brief=True)
+        return answers_of(self._ask(decoded, request))
 
-    def plan_manifest(self, decoded: DecodedInput, text: bytes) -> WhatIf:
-        """Answer for a manifest. Raises the errors of `with_manifest`."""
-        return self._what_if(decoded, what_if.with_manifest(decoded, text))
+    def explain_pods(self, decoded: DecodedInput, pods: what_if.NewPods) -> Answers:
+        """Return the answer for the form's job. Raises `InvalidAskError`."""
+        decoded = what_if.with_pods(decoded, pods, self.policies)
+        (job,) = unscheduled_jobs(decoded.manifests[-pods.count :])
+        request = WhyRequest(names=PodSelection(pods=(job.label,)), is_brief=True)
+        return answers_of(self._ask(decoded, request))
 
-    def _what_if(
-        self, before: DecodedInput, after: DecodedInput, jobs: Sequence[SelectedJob] = ()
-    ) -> WhatIf:
-        earlier, planned = {job.label for job in new_jobs(before, "")}, self._plan(after)
-        report, _ = self._why(after, WhyRequest(jobs=tuple(jobs)), planned)
-        return WhatIf(planned.report, [job for job in report.jobs if job.job not in earlier])
+    def plan(self, decoded: DecodedInput, pods: what_if.NewPods | None = None) -> PlanReport:
+        """Return the plan for all pending pods, with the form's. Raises `InvalidAskError`."""
+        if pods is not None:
+            decoded = what_if.with_pods(decoded, pods, self.policies)
+        return self._plan(decoded).report
+
+    def _ask(self, decoded: DecodedInput, request: WhyRequest) -> WhyReport:
+        request = replace(request, policies=self.policies, now_s=self.wall_clock.unix_s())
+        return why(decoded, request, clock=self._clock)
 
     def _models(self, decoded: DecodedInput) -> Sequence[DeviceModel]:
         if self._planned and self._planned.decoded is decoded:
@@ -323,11 +320,9 @@ class ReportBuilder:
         result = report_and_plan(decoded, request, clock=self._clock, rng=SeededRng(0))
         return _Planned(decoded, *result)
 
-    def _why(
-        self, decoded: DecodedInput, request: WhyRequest, planned: _Planned | None
-    ) -> tuple[WhyReport, float]:
-        """Return the report, and when the first step that is on time becomes overdue."""
-        request = replace(request, policies=self.policies, now_s=self.wall_clock.unix_s())
+    def _verdicts(self, decoded: DecodedInput, planned: _Planned | None) -> Verdicts:
+        now_s = self.wall_clock.unix_s()
+        request = replace(list_request(decoded), policies=self.policies, now_s=now_s)
         if planned and planned.decoded is decoded:
             moves = planned.report.moves
             request = replace(request, reused=moves.nodes if moves else ())
@@ -342,7 +337,8 @@ class ReportBuilder:
                 evaluations = [planned.evaluation]
         evaluations = evaluations or list(evaluate_stages(decoded, request))
         report = explain_stages(evaluations, request, self._clock)
-        return report, min(item.steps.actors.next_due_s for item in evaluations)
+        due_s = min(item.steps.actors.next_due_s for item in evaluations)
+        return verdicts_of(report, decoded, due_s)
 
     def _consolidation(self, decoded: DecodedInput) -> ConsolidationReport:
         if self._removals is None or self._removals[0] is not decoded:

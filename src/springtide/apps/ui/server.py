@@ -1,13 +1,13 @@
 """The HTTP endpoints. The token keeps out other local users, and the Host check DNS rebinding."""
 
 import asyncio
+import re
 import secrets
 import sys
 from collections.abc import Awaitable, Callable
 from functools import partial
-from typing import Annotated, Final, cast
+from typing import Final, cast
 
-import msgspec
 from starlette.applications import Starlette
 from starlette.middleware import Middleware
 from starlette.middleware.trustedhost import TrustedHostMiddleware
@@ -16,16 +16,18 @@ from starlette.responses import HTMLResponse, PlainTextResponse, Response, Strea
 from starlette.routing import Route
 from uvicorn._types import ASGI3Application, ASGIReceiveCallable, HTTPScope
 
+from springtide.apps.headroom.synthetic_pods import InvalidAskError
 from springtide.apps.ui.feed import ReportFeed
 from springtide.apps.ui.page import render_page
 from springtide.apps.ui.reports import SECTIONS, encode
-from springtide.apps.ui.what_if import MANIFEST_BYTES_MAX, PODS_MAX
+from springtide.apps.ui.what_if import PODS_MAX, NewPods
+from springtide.apps.why.selection.pod_names import UnknownNameError
 from springtide.base.errors import SpringtideError
 from springtide.base.escaping import escape_lines
 from springtide.edge.json_log import Log
 from springtide.edge.serving import Listener, bodies, server_for
 from springtide.runtime.service import DRAIN_S
-from springtide.wire.documents import DecodedInput
+from springtide.wire.source import InputSource
 
 LOOPBACK: Final = "127.0.0.1"
 _HEADERS: Final = {
@@ -34,15 +36,11 @@ _HEADERS: Final = {
     "X-Content-Type-Options": "nosniff",
     "X-Frame-Options": "DENY",
 }
+MANIFEST_BYTES_MAX: Final = 4 << 20
+_MANIFEST: Final = "the manifest"
 _MANIFEST_LIMITS: Final = bodies.BodyLimits(size_max=MANIFEST_BYTES_MAX, time_s_max=10.0)
 
 Endpoint = Callable[[Request], Awaitable[Response]]
-
-
-class _WhatIfQuery(msgspec.Struct, frozen=True):
-    size: Annotated[str, msgspec.Meta(max_length=500)]
-    count: Annotated[int, msgspec.Meta(ge=1, le=PODS_MAX)]
-    model: Annotated[str, msgspec.Meta(max_length=500)] = ""
 
 
 async def serve(
@@ -72,48 +70,65 @@ def build_application(feed: ReportFeed, token: str) -> Starlette:
             return PlainTextResponse(text, 400)
         return StreamingResponse(feed.events(names), media_type="text/event-stream")
 
-    async def what_if(request: Request) -> Response:
-        builder = feed.builder
-        compute: Callable[[DecodedInput], object]
-        try:
-            if request.method == "POST":
-                compute = partial(builder.plan_manifest, text=await _read_manifest(request))
-            else:
-                query = msgspec.convert(dict(request.query_params), _WhatIfQuery, strict=False)
-                compute = partial(
-                    builder.plan_pods, size=query.size, count=query.count, model=query.model
-                )
-            report = await feed.what_if(compute)
-        except bodies.BodyTooLargeError:
-            text = f"The manifest is larger than {MANIFEST_BYTES_MAX // 1024} KiB. Pass it to `springtide plan` as a file."
-            return PlainTextResponse(text, 413)
-        except (msgspec.ValidationError, SpringtideError) as error:
-            return PlainTextResponse(escape_lines(str(error).removeprefix("--requests ")), 400)
-        return Response(encode(report), media_type="application/json")
+    async def what_if(request: Request) -> object:
+        if request.method == "POST":
+            return await feed.answer(feed.builder.explain_manifests, await _read_manifest(request))
+        return await feed.answer(partial(feed.builder.explain_pods, pods=_read_pods(request)))
 
-    async def job(request: Request) -> Response:
+    async def what_if_plan(request: Request) -> object:
+        if request.method == "POST":
+            return await feed.answer(feed.builder.plan, await _read_manifest(request))
+        return await feed.answer(partial(feed.builder.plan, pods=_read_pods(request)))
+
+    async def job(request: Request) -> object:
         label = request.query_params.get("name", "")
         try:
-            report = await feed.what_if(partial(feed.builder.explain_job, label=label))
-        except SpringtideError as error:
-            return PlainTextResponse(escape_lines(str(error)), 400)
-        return Response(encode(report), media_type="application/json")
+            return await feed.answer(partial(feed.builder.explain_job, label=label))
+        except UnknownNameError as error:
+            # That a job has gone is an answer, and no fault of the request.
+            return {"missing": str(error)}
 
+    both = ["GET", "POST"]
     return Starlette(
         routes=[
             Route("/", _require_token(page, token)),
             Route("/events", _require_token(events, token)),
-            Route("/job", _require_token(job, token)),
-            Route("/what-if", _require_token(what_if, token), methods=["GET", "POST"]),
+            Route("/job", _require_token(_as_json(job), token)),
+            Route("/what-if", _require_token(_as_json(what_if), token), methods=both),
+            Route("/what-if/plan", _require_token(_as_json(what_if_plan), token), methods=both),
         ],
         middleware=[Middleware(TrustedHostMiddleware, allowed_hosts=[LOOPBACK, "localhost"])],
     )
 
 
-async def _read_manifest(request: Request) -> bytes:
+def _as_json(answer: Callable[[Request], Awaitable[object]]) -> Endpoint:
+    async def endpoint(request: Request) -> Response:
+        try:
+            report = await answer(request)
+        except bodies.BodyTooLargeError:
+            size = f"{MANIFEST_BYTES_MAX >> 20} MiB"
+            text = f"The manifest is larger than {size}. Pass it to `springtide why -f` as a file."
+            return PlainTextResponse(text, 413)
+        except SpringtideError as error:
+            return PlainTextResponse(escape_lines(str(error).removeprefix("--requests ")), 400)
+        return Response(encode(report), media_type="application/json")
+
+    return endpoint
+
+
+def _read_pods(request: Request) -> NewPods:
+    query = request.query_params
+    count = query.get("count", "")
+    if not re.fullmatch("[0-9]{1,9}", count) or not 1 <= int(count) <= PODS_MAX:
+        raise InvalidAskError(f"The count of pods must be a whole number from 1 to {PODS_MAX:,}.")
+    return NewPods(query.get("size", ""), int(count), query.get("model", ""))
+
+
+async def _read_manifest(request: Request) -> InputSource:
     scope, receive = cast("HTTPScope", request.scope), cast("ASGIReceiveCallable", request.receive)
     with bodies.BodyBudget(sys.maxsize).reservation() as share:
-        return bytes(await bodies.read(scope, receive, _MANIFEST_LIMITS, share=share))
+        text = await bodies.read(scope, receive, _MANIFEST_LIMITS, share=share)
+        return InputSource(_MANIFEST, bytes(text))
 
 
 def _require_token(endpoint: Endpoint, token: str) -> Endpoint:

@@ -35,6 +35,7 @@ class DrainingPod(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """`work` is None if it is unknown. A deleted pod is killed at the Unix time `deadline_s`."""
 
     pod: str
+    node: str
     work: WorkLeft | None
     deadline_s: float
 
@@ -57,6 +58,7 @@ def draining_workloads(decoded: DecodedInput, now_s: float) -> list[DrainingWork
             draining[workload_name(pod)].append(
                 DrainingPod(
                     pod=pod.name,
+                    node=pod.node_name,
                     work=decode_work_left(pod.annotations),
                     deadline_s=parse_timestamp(pod.deleted),
                 )

@@ -1,4 +1,4 @@
-"""Adds hypothetical pods to a cluster: of one size, or from a pasted manifest."""
+"""Adds the job of the what-if form to a cluster: equal pods of one size."""
 
 from typing import Final
 
@@ -15,25 +15,21 @@ from springtide.engine.devices.family import DevicePortion, PodResources
 from springtide.model.accelerators import accelerator_family
 from springtide.model.pod import Owner, Pod
 from springtide.state.cluster_state import ClusterState, build_cluster_state
-from springtide.state.inputs import InvalidInputError
-from springtide.state.pod_owners import workload_name
 from springtide.state.registry import PlacementPolicies
-from springtide.wire.documents import DecodedInput, admit, decode
-from springtide.wire.k8s.kinds import API_KINDS
-from springtide.wire.source import InputSource
+from springtide.wire.documents import DecodedInput
 
 PODS_MAX: Final = 10_000
-MANIFEST_BYTES_MAX: Final = 256 * 1024
 _NAMESPACE: Final = "what-if"
 _OWNER: Final = Owner(kind="Job", name="pods", uid=_NAMESPACE)
-_SOURCE: Final = "the manifest"
-_KINDS: Final = frozenset(
-    {"Pod", "PodGroup", "PersistentVolumeClaim", "ResourceClaim", "ResourceClaimTemplate"}
-    | {"Service", "ServiceAccount", "Namespace"}
-    | {kind.name for kind in API_KINDS if kind.field == "workloads"}
-)
-"""What a job brings along. Other kinds that are read would change the cluster itself."""
 _MEMORY_PROBE_MIB: Final = 4096
+
+
+class NewPods(msgspec.Struct, frozen=True):
+    """The `size` of each pod is written as for `headroom --requests`. Any `model` is a `DeviceModel`."""
+
+    size: str
+    count: int
+    model: str = ""
 
 
 class DeviceResource(msgspec.Struct, frozen=True):
@@ -58,78 +54,16 @@ def device_resources(state: ClusterState) -> list[DeviceResource]:
     return resources
 
 
-def with_pods(
-    decoded: DecodedInput, size: str, count: int, model: str, policies: PlacementPolicies
-) -> DecodedInput:
-    """Add a job of `count` pods, sized as for `headroom`. Raises `InvalidAskError`."""
+def with_pods(decoded: DecodedInput, pods: NewPods, policies: PlacementPolicies) -> DecodedInput:
+    """Add a job of these pods. Raises `InvalidAskError`."""
     state = build_cluster_state(decoded, policies=policies)
     with device_models(decoded, state) as models:
-        pod = replace(_pod_of_size(decoded, state, models, size, model), owner=_OWNER)
-    pods = (
+        pod = replace(_pod_of_size(decoded, state, models, pods.size, pods.model), owner=_OWNER)
+    added = (
         replace(pod, namespace=_NAMESPACE, name=f"pod-{index}", uid=f"{_NAMESPACE} {index}")
-        for index in range(count)
+        for index in range(pods.count)
     )
-    return replace(decoded, manifests=(*decoded.manifests, *pods))
-
-
-def with_manifest(decoded: DecodedInput, text: bytes) -> DecodedInput:
-    """Add the workloads of a YAML or JSON manifest. Raises a `SpringtideError` if it is invalid."""
-    added = decode([InputSource(_SOURCE, text)])
-    _check(added, decoded)
-    added = admit(added, cluster=decoded)
-    before, devices = decoded.admission, decoded.device_objects
-    return replace(
-        decoded,
-        manifests=(*decoded.manifests, *added.manifests),
-        workloads={**decoded.workloads, **added.workloads},
-        pod_groups=(*decoded.pod_groups, *added.pod_groups),
-        custom_objects=(*decoded.custom_objects, *added.custom_objects),
-        storage=added.storage,
-        device_objects=replace(
-            devices,
-            claims={**added.device_objects.claims, **devices.claims},
-            templates={**devices.templates, **added.device_objects.templates},
-        ),
-        admission=replace(
-            added.admission,
-            templates={**before.templates, **added.admission.templates},
-            submitted=(),
-            denials={**before.denials, **added.admission.denials},
-            problems=(*before.problems, *added.admission.problems),
-        ),
-        sources={**decoded.sources, **added.sources},
-        problems=(*decoded.problems, *added.problems),
-        notes=(*decoded.notes, *added.notes),
-    )
-
-
-def _check(added: DecodedInput, cluster: DecodedInput) -> None:
-    """Reject what only a command can combine with the cluster's own objects."""
-    custom = {item.resource.kind for item in added.custom_objects}
-    others = sorted(added.counts.keys() - added.ignored.keys() - _KINDS - custom)
-    names = {key[1:] for key in cluster.workloads} | {
-        tuple(workload_name(pod).split("/")) for pod in (*cluster.pods, *cluster.manifests)
-    }
-    new_names = {key[1:] for key in added.workloads} | {
-        ("Pod", pod.namespace, pod.name) for pod in added.manifests
-    }
-    remedy = "pass the manifest to `springtide plan` as a file."
-    if others:
-        error = f"it has a {others[0]}, which is no workload. Remove it, or {remedy}"
-    elif added.pods:
-        error = f"pod {added.pods[0].key} is a stored object. Remove its uid and status."
-    elif existing := sorted(names & new_names):
-        error = f"{'/'.join(existing[0])} exists already. Rename it, or {remedy}"
-    elif len(added.manifests) > PODS_MAX:
-        error = f"it has more than {PODS_MAX:,} pods. Lower their number, or {remedy}"
-    elif not added.manifests:
-        error = next(
-            (f"{item.object}, {item.field}: {item.message}" for item in added.problems),
-            "it creates no pod. Paste a workload.",
-        )
-    else:
-        return
-    raise InvalidInputError(f"Cannot use {_SOURCE}: {error}")
+    return replace(decoded, manifests=(*decoded.manifests, *added))
 
 
 def _pod_of_size(

@@ -1,15 +1,11 @@
 """A report's summary, and the notes that it used. `-o wide` has all notes, and the timings."""
 
 from collections.abc import Sequence
-from typing import Final
 
 from springtide.base.formatting import pluralize
 from springtide.cli.output.layout import TableStyle, headline, paragraph, paragraphs
 from springtide.cli.output.progress import CommandTimings
 from springtide.state.reporting.sections import InputReport, NotEvaluated, ProblemReport
-
-CLAIMS: Final = "volumes.persistentVolumeClaim"
-"""Evaluated unless the input lacks the storage objects."""
 
 
 def summary_lines(summary: str, problems: Sequence[ProblemReport], style: TableStyle) -> list[str]:
@@ -30,26 +26,8 @@ def note_lines(
 
 def remarks(items: Sequence[NotEvaluated], notes: Sequence[str], style: TableStyle) -> list[str]:
     """Return a remark for each relevant unevaluated field, followed by the notes."""
-    evaluated = (_not_evaluated(item) for item in items if style.is_wide or item.is_required)
+    evaluated = (item.text for item in items if style.is_wide or item.is_required)
     return [*evaluated, *notes]
-
-
-def _not_evaluated(item: NotEvaluated) -> str:
-    pods = pluralize(item.pods, "pod")
-    effect = (
-        "the scheduler may reject a node that this result relies on"
-        if item.is_required
-        else "it only affects node scores"
-    )
-    field = item.field.removesuffix(".preferred")
-    prefix = "" if item.is_required else "preferences in "
-    rule = item.rule or "the corresponding plugin"
-    why = (
-        f"The input lacks claims that {rule} needs"
-        if item.field in {CLAIMS, "resourceClaims"}
-        else f"This version does not apply {rule}"
-    )
-    return f"Not evaluated: {prefix}{field} of {pods}. {why}; {effect}."
 
 
 def footer(

@@ -22,8 +22,8 @@ from springtide.edge.kube.connection import KubeConnection
 from springtide.edge.kube.mirror import ObjectMirror
 from springtide.edge.machine import MachineWallClock
 from springtide.runtime.service import freeze_heap_after
-from springtide.wire.documents import InputDecoder
-from springtide.wire.k8s.api_resources import EVENTS, planning_resources
+from springtide.wire.documents import DecodedInput, InputDecoder
+from springtide.wire.k8s.api_resources import EVENTS, ApiResource, planning_resources
 from springtide.wire.k8s.input_events import ALL_EVENTS
 from springtide.wire.source import InputSource
 
@@ -62,7 +62,7 @@ def serve_cluster(
             builder.wall_clock = connection.clock
             read_s = MachineWallClock().unix_s()
             status = PageStatus(source=connection.name, read_s=read_s, is_live=True)
-            feed = ReportFeed(builder, status)
+            feed = ReportFeed(builder, status, source.read_with)
             watcher = ClusterWatcher(mirror, source, feed, cluster.autoscaler_namespace)
             async with asyncio.TaskGroup() as group:
                 coroutines = watcher.run(log), freeze_heap_after(watcher.has_read)
@@ -86,17 +86,33 @@ class PageInput(MirroredInput):
         cluster: ClusterOptions,
         files: Sequence[InputSource],
     ) -> None:
-        namespace = default_namespace(cluster) if files else ""
+        namespace = default_namespace(cluster)
         super().__init__(mirror, cluster, files, namespace=namespace, with_preferences=True)
         self._connection = connection
         self._event_namespaces: set[str] = set()
 
     async def open(self) -> None:
         """Make the first lists. Raises `ClusterError`."""
-        decoder = InputDecoder(namespace=self._namespace)
-        decoder.reader.read(self._files)
-        others = *deployment_resources(decoder.deployment_namespaces), *event_resources(ALL_EVENTS)
+        others = *self._deployments(self._files), *event_resources(ALL_EVENTS)
         await self._mirror.follow(self._connection, [*planning_resources(), *others])
+
+    async def read_with(self, manifest: InputSource) -> DecodedInput:
+        """Return the latest input with one more file. Raises `ClusterError` and `DocumentError`."""
+        assert self._latest is not None
+        copy, dump = self._latest, self._latest.dump
+        # The file may update a Deployment, and those are watched only in some namespaces.
+        wanted = await asyncio.to_thread(self._deployments, [manifest])
+        async with aclosing(ObjectMirror()) as once:
+            await once.follow(self._connection, [api for api in wanted if api not in dump.listed])
+            more = once.dump()
+        dump = replace(
+            dump,
+            sources=(*dump.sources, *more.sources),
+            listed=(*dump.listed, *more.listed),
+            denied=(*dump.denied, *more.denied),
+        )
+        files = [*self._files, manifest]
+        return await asyncio.to_thread(self._finish, copy._replace(dump=dump), files)
 
     async def follow_events(self, namespaces: Collection[str]) -> None:
         """A user who may not list all events may be allowed those of a namespace."""
@@ -108,3 +124,8 @@ class PageInput(MirroredInput):
         self._event_namespaces.update(new)
         queries = [(namespace, fields) for namespace in new for _, fields in ALL_EVENTS]
         await self._mirror.follow(self._connection, event_resources(queries))
+
+    def _deployments(self, files: Sequence[InputSource]) -> list[ApiResource]:
+        decoder = InputDecoder(namespace=self._namespace)
+        decoder.reader.read(files)
+        return deployment_resources(decoder.deployment_namespaces)

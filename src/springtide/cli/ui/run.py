@@ -1,6 +1,8 @@
 """Runs `springtide ui`: exports the page, or serves it until interrupted."""
 
+import asyncio
 import secrets
+import sys
 from functools import partial
 from itertools import tee
 from pathlib import Path
@@ -12,9 +14,10 @@ from springtide.apps.ui.feed import ReportFeed
 from springtide.apps.ui.page import render_page
 from springtide.apps.ui.reports import PageStatus, ReportBuilder, Sections, encode_sections
 from springtide.apps.ui.server import LOOPBACK, serve
+from springtide.base.escaping import escape_controls
 from springtide.cli.flags import Flags, PolicyFlags
 from springtide.cli.input import InputFlags, file_loader, read_files, read_input
-from springtide.cli.options import ClusterOptions
+from springtide.cli.options import STDIN, ClusterOptions
 from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.stderr import write_error
 from springtide.cli.prices import PriceFlags, PriceWarnings
@@ -25,6 +28,7 @@ from springtide.edge.json_log import Log
 from springtide.edge.machine import MachineWallClock
 from springtide.edge.serving import Listener, open_listener
 from springtide.runtime.service import shutdown_event
+from springtide.state.present import present_s
 from springtide.wire.documents import DecodedInput, InputDecoder, in_listed_order
 from springtide.wire.source import InputSource
 
@@ -58,16 +62,19 @@ def execute(flags: UiFlags) -> None:
         with open_reporter() as reporter:
             builder.measurement = measure(prometheus, reporter, decoded.pods)
         sections = _build(builder, decoded, cluster)
-        status = PageStatus(source=_source(paths, cluster), read_s=read_s)
-        write(flags.export, render_page(sections | encode_sections(status=status)).encode())
+        source = _source(paths, cluster)
+        status = PageStatus(source=source, read_s=read_s, present_s=present_s(decoded))
+        _export(render_page(sections | encode_sections(status=status)).encode(), flags.export)
         return
     listener = open_listener(f"{LOOPBACK}:{flags.port}")
     with listener.socket:
-        decoded, files, cluster = _read_files(paths, cluster)
+        decoder, files, cluster = _read_files(paths, cluster)
         if cluster is None:
             with open_reporter() as reporter:
+                decoded = _finish(decoder)
                 builder.measurement = measure(prometheus, reporter, decoded.pods)
-            feed = ReportFeed(builder, PageStatus(source=_source(paths, None), read_s=read_s))
+            status = PageStatus(source=_source(paths, None), read_s=read_s)
+            feed = ReportFeed(builder, status, partial(asyncio.to_thread, _finish, decoder))
             decoded = builder.with_groups(decoded)
             feed.update(decoded, builder.count(decoded), read_s=read_s, is_new=True)
             run_server(partial(_serve, listener, feed))
@@ -93,8 +100,8 @@ def _read(
 
 def _read_files(
     paths: tuple[str, ...], cluster: ClusterOptions | None
-) -> tuple[DecodedInput, list[InputSource], ClusterOptions | None]:
-    """Return the content of the files; and the files and the cluster, if that is to be watched."""
+) -> tuple[InputDecoder, list[InputSource], ClusterOptions | None]:
+    """Return a decoder that has read the files; and the files and the cluster, if that is to be watched."""
     decoder = InputDecoder(with_preferences=True)
     kept: list[InputSource] = []
 
@@ -107,11 +114,23 @@ def _read_files(
     with open_reporter() as reporter:
         load = file_loader(reporter)
         _, cluster = read_files(paths, cluster, decoder, lambda some: [*map(keep, load(some))])
-        decoded = in_listed_order(decoder.finish())
     whole = (
         replace(item, data=b"".join((item.data, *(item.rest or ()))), rest=None) for item in kept
     )
-    return decoded, list(whole) if cluster else [], cluster
+    return decoder, list(whole) if cluster else [], cluster
+
+
+def _finish(decoder: InputDecoder, *more: InputSource) -> DecodedInput:
+    """Return the input with more files. The decoder stays open for others."""
+    return in_listed_order(decoder.with_sources(more).finish())
+
+
+def _export(page: bytes, path: str) -> None:
+    if path == STDIN:
+        sys.stdout.buffer.write(page)
+        return
+    write(path, page)
+    write_error(f"Wrote {escape_controls(click.format_filename(path))}. Open it in a browser.")
 
 
 def _build(

@@ -2,30 +2,30 @@
 
 import shlex
 from collections.abc import Iterator, Sequence
-from itertools import islice
 from typing import Final, NamedTuple
 
 import click
-from msgspec.structs import replace
 
 from springtide.apps.why.report import (
     STUCK,
     VERDICT_TITLES,
     Advice,
     JobWhy,
-    PodDemand,
     PodWhy,
-    State,
     Verdict,
     WaitingCause,
     WaitingJobs,
     WhyReport,
-    without_subject,
 )
-from springtide.apps.why.wording.advice import ADVICE_MAX, pod_advice
+from springtide.apps.why.wording.answers import (
+    Answer,
+    answer_for_failing,
+    answer_for_job,
+    answer_for_pod,
+    pods_beyond_jobs,
+)
 from springtide.base.escaping import escape_controls
 from springtide.base.formatting import pluralize
-from springtide.base.resource_names import CPU
 from springtide.base.timestamps import short_age
 from springtide.cli.output.layout import GAP, INDENT, TableStyle, paragraph
 from springtide.engine.explain.changes import ChangeKind
@@ -38,12 +38,9 @@ _COLOURS: Final = {
     Verdict.NEVER: "red",
 }
 _WAITS: Final = "yellow"
-_SETTLED: Final = frozenset({State.RUNNING, State.FINISHED})
-_NOT_WAITING: Final = frozenset({State.STARTING, State.RUNNING, State.RESERVED, State.DELETED})
 _HEADERS: Final = ("JOB", "WANTS", "AGE", "VERDICT")
 _CAUSE_HEADERS: Final = ("OLDEST JOB", "AGE", "JOBS", "DEVICES", "VERDICT")
 _UNJUDGED: Final = "not planned"
-_SHAPES_MAX: Final = 2
 _PODS_BESIDE_LIST_MAX: Final = 3
 
 
@@ -65,8 +62,7 @@ def answers(
         yield _next_command(waiting, input_arguments)
     elif waiting:
         jobs = waiting.jobs
-    told = {pod for job in report.failing for pod in job.pods}
-    pods = [item for item in _beyond_jobs(report) if not told.issuperset(item.pods)]
+    pods = pods_beyond_jobs(report)
     # That a job is scheduled is no answer while one of its pods cannot start.
     last = [job for job in jobs if pods and job.verdict is Verdict.SCHEDULED]
     yield from (job_answer(job, style) for job in jobs if job not in last)
@@ -85,80 +81,27 @@ def failing_answers(report: WhyReport, style: TableStyle) -> Iterator[list[str]]
     is_beside_list = report.waiting is not None and not style.is_wide
     shown = report.failing[: _PODS_BESIDE_LIST_MAX if is_beside_list else style.rows_max]
     for job in shown:
-        yield job_answer(replace(job.why, wants=job.holds, scheduled=0), style)
+        yield _lines(answer_for_failing(job), _colour(job.why), style)
     if omitted := len(report.failing) - len(shown):
         yield [f"{pluralize(omitted, 'more failing job')}; -o wide lists them."]
 
 
-def _beyond_jobs(report: WhyReport) -> list[PodWhy]:
-    """Return the entries of the pods that no verdict on a job covers."""
-    if report.waiting:
-        # Only the first few are shown, so those that need a person come first.
-        bound = [item for item in report.pods if item.state in _NOT_WAITING or item.failure]
-        return sorted(bound, key=lambda item: not (item.failure or item.overdue))
-    covered = {pod for job in report.jobs for pod in job.pending}
-    covered.update(job.cause.pod for job in report.jobs if job.cause)
-    # The answer for a job names the pod that is worst off. `-o wide` lists the others.
-    is_told = all(map(_covers_bound_pods, report.jobs))
-    items = []
-    for item in report.pods:
-        is_settled = item.state in _SETTLED and not item.failure
-        is_bound = item.state in {State.STARTING, State.RUNNING}
-        if report.jobs and (is_settled or (is_told and is_bound)):
-            continue
-        if not covered.issuperset(item.pods):
-            items.append(item)
-    return items
-
-
-def _covers_bound_pods(job: JobWhy) -> bool:
-    if job.cause is None:
-        return False
-    # That the pods of a half-started job do not work is only its symptom.
-    return job.cause.kind in {"Deadlock", "HalfStarted"} or bool(job.cause.pod and not job.pending)
-
-
 def job_answer(job: JobWhy, style: TableStyle) -> list[str]:
     """Return the verdict with its cause, the evidence, and what would help."""
-    is_pod = job.job.startswith("Pod/") and len(job.wants) == 1
-    wants = job.wants[0].text if is_pod else _format_demands(job.wants)
-    if job.scheduled and wants:
-        wants += f"; {job.scheduled} more scheduled"
-    subject = job.job.replace("/", " ", 1) + (f" ({wants})" if wants else "")
-    headline = _headline(subject, job.answer, _colour(job), style)
-    return [*headline, *_evidence(job.evidence, style), *_advice(job.advice, style)]
-
-
-def _format_demands(demands: Sequence[PodDemand]) -> str:
-    """Return `4 pods of 8 H100 and 1 other pod`."""
-    shown = [item for item in demands if item.resource != CPU][:_SHAPES_MAX] or demands[:1]
-    parts = [" of ".join(filter(None, (pluralize(item.pods, "pod"), item.text))) for item in shown]
-    if others := sum(item.pods for item in demands) - sum(item.pods for item in shown):
-        parts.append(pluralize(others, "other pod"))
-    return " and ".join(parts)
+    return _lines(answer_for_job(job), _colour(job), style)
 
 
 def _pod(item: PodWhy, style: TableStyle, *, is_complete: bool) -> list[str]:
-    each = item.wants.text if item.wants else ""
-    subject = f"Pod {item.pods[0]}" + (f" ({each})" if each else "")
     colour = "green" if item.fits and is_complete and not item.remedy else _WAITS
-    headline = _headline(subject, item.answer, colour, style)
-    evidence = list(item.obstacle.evidence if item.obstacle else ())
-    if not item.obstacle and item.last_message.strip() not in item.answer:
-        evidence.append(f"Last scheduler message: {item.last_message}")
-    if others := len(item.pods) - 1:
-        evidence.append(f"The same applies to {pluralize(others, 'other pod')}.")
-    advice = list(islice(pod_advice(item), ADVICE_MAX))
-    return [*headline, *_evidence(evidence, style), *_advice(advice, style)]
+    return _lines(answer_for_pod(item), colour, style)
 
 
-def _headline(subject: str, answer: str, colour: str, style: TableStyle) -> list[str]:
-    lines = paragraph(f"{subject} {without_subject(answer)}", width=style.width)
-    return [click.style(line, fg=colour, bold=True) for line in lines]
-
-
-def _evidence(sentences: Sequence[str], style: TableStyle) -> list[str]:
-    return paragraph(" ".join(sentences), width=style.width, indent=INDENT) if sentences else []
+def _lines(answer: Answer, colour: str, style: TableStyle) -> list[str]:
+    headline = paragraph(answer.headline, width=style.width)
+    lines = [click.style(line, fg=colour, bold=True) for line in headline]
+    if answer.evidence:
+        lines += paragraph(" ".join(answer.evidence), width=style.width, indent=INDENT)
+    return [*lines, *_advice(answer.advice, style)]
 
 
 def _advice(advice: Sequence[Advice], style: TableStyle) -> list[str]:

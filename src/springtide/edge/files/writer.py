@@ -13,14 +13,20 @@ def write(path: str, data: bytes) -> None:
 
 def write_parts(path: str, parts: Iterable[bytes]) -> None:
     """Like `write`, for streamed data."""
-    temporary = f"{path}.{os.getpid()}.part"
+    # A rename must replace neither a link nor a device, such as /dev/stdout.
+    target = os.path.realpath(path)
+    temporary = f"{target}.{os.getpid()}.part"
     try:
+        if os.path.exists(path) and not os.path.isfile(path):
+            with open(path, "wb") as file:
+                file.writelines(parts)
+            return
         with open(temporary, "wb") as file:
             file.writelines(parts)
             # Otherwise a power loss can keep the rename and lose the content.
             file.flush()
             os.fsync(file.fileno())
-        os.replace(temporary, path)
+        os.replace(temporary, target)
     except BaseException as error:
         if os.path.exists(temporary):
             os.unlink(temporary)

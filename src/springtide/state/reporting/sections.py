@@ -7,6 +7,7 @@ from typing import Final, Literal
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from springtide.base.formatting import pluralize
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.topology import ChosenDomain
@@ -19,6 +20,9 @@ _RULES: Final = {
     "volumes.disk": "NodeVolumeLimits",
     "resourceClaims": "DynamicResources",
 }
+
+_CLAIM_FIELDS: Final = frozenset({"volumes.persistentVolumeClaim", "resourceClaims"})
+"""Evaluated unless the input lacks the objects that they refer to."""
 
 
 class GroupVerdict(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -69,6 +73,24 @@ class NotEvaluated(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     rule: str
     is_required: bool
     pods: int
+
+    @property
+    def text(self) -> str:
+        pods = pluralize(self.pods, "pod")
+        effect = (
+            "the scheduler may reject a node that this result relies on"
+            if self.is_required
+            else "it only affects node scores"
+        )
+        field = self.field.removesuffix(".preferred")
+        prefix = "" if self.is_required else "preferences in "
+        rule = self.rule or "the corresponding plugin"
+        why = (
+            f"The input lacks claims that {rule} needs"
+            if self.field in _CLAIM_FIELDS
+            else f"This version does not apply {rule}"
+        )
+        return f"Not evaluated: {prefix}{field} of {pods}. {why}; {effect}."
 
 
 class ExtenderReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

@@ -5,7 +5,6 @@ individually, so an invalid object does not affect the others. Invalid objects b
 `InputProblem`, and unused kinds are counted.
 """
 
-import copy
 from collections import Counter, deque
 from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
@@ -451,10 +450,6 @@ class ObjectCollector:
         has_json = any(is_manifest for _, is_manifest in self._workload_json)
         return has_json or bool(self._cron_jobs) or any(entry.is_manifest for entry in entries)
 
-    def fork(self) -> ObjectCollector:
-        """Return a collector to `finish`, which leaves this one as it is."""
-        return _copied(self, _workloads=_copied(self._workloads))
-
     def finish(
         self,
         kueue_config: KueueConfig | None = None,
@@ -793,14 +788,6 @@ class ObjectCollector:
             key = (kind_of(obj), namespace_of(obj.metadata), obj.metadata.name)
             self._selectors.add_selector(key, obj.spec.selector)
         return is_new
-
-
-def _copied[T](collector: T, **others: object) -> T:
-    """Return a copy with containers of its own."""
-    other, fields = copy.copy(collector), vars(collector)
-    vars(other).update({k: v.copy() for k, v in fields.items() if isinstance(v, dict | list | set)})
-    vars(other).update(others)
-    return other
 
 
 def _json_name(obj: Object, name: str) -> str:

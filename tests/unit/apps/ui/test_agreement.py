@@ -81,10 +81,9 @@ def test_job_of_a_long_list_gets_the_checked_advice_on_request(export, why, long
     decoded = builder.with_groups(in_listed_order(decode(read((str(long_list),), None))))
     row = next(item for item in export(long_list)["waiting"] if item["cause"] != "Failing")
 
-    checked = json.loads(encode(builder.explain_job(decoded, row["job"])))
+    (checked,) = json.loads(encode(builder.explain_job(decoded, row["job"])))["jobs"]
 
     assert [checked] == json.loads(why(long_list, row["job"], "-o", "json"))["jobs"]
     assert row["needsCheck"]
     assert checked["advice"] != row["advice"]
-    assert builder.explain_job(decoded, "Pod/default/train-3").job == "Pod/default/train-3"
-    assert builder.explain_job(decoded, "Job/default/gone") is None
+    assert builder.explain_job(decoded, "Pod/default/train-3").jobs[0].job == "Pod/default/train-3"

@@ -8,6 +8,7 @@ import msgspec
 import pytest
 from anyio.from_thread import start_blocking_portal
 
+from springtide.apps.ui.reports import encode
 from springtide.apps.why.report import WhyReport
 from springtide.apps.why.wording.advice import pod_advice
 from springtide.base.timestamps import parse_timestamp
@@ -16,11 +17,14 @@ from springtide.edge.kube.server_clock import ServerClock
 from springtide.state.present import present_s
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
-from tests.support.builders import lives, manifests
+from tests.support.builders import applied, lives, manifests
 from tests.support.builders.statuses import at
+from tests.support.builders.workloads import as_list
+from tests.support.fakes import object_store
 from tests.support.fakes.kube_api import ApiReply, serve_api
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.harness.live_page import LivePage
+from tests.support.harness.same_answers import assert_same_answers
 from tests.support.harness.waiting import FORBIDDEN, GuardedApi
 
 pytestmark = pytest.mark.virtual_time
@@ -36,25 +40,30 @@ def live(monkeypatch):
 
 
 @pytest.fixture
-def why(live, monkeypatch, capsys, tmp_path):
+def why_output(live, monkeypatch, capsys, tmp_path):
     monkeypatch.setattr(ServerClock, "unix_s", lambda _: live.now_s)
 
-    def command():
+    def command(arguments):
         api = GuardedApi(live.store)
         api.guard = live.api.guard
         with (
             start_blocking_portal() as portal,
             portal.wrap_async_context_manager(serve_api(api)) as address,
         ):
-            run(["why", "-A", "--kubeconfig", kubeconfig(tmp_path / "config", address), "-ojson"])
+            run(["why", "-A", "--kubeconfig", kubeconfig(tmp_path / "config", address), *arguments])
 
-    def report():
+    def output(*arguments):
         # The test occupies this thread's event loop.
         with ThreadPoolExecutor(1) as pool:
-            pool.submit(command).result()
-        return msgspec.json.decode(capsys.readouterr().out, type=WhyReport)
+            pool.submit(command, arguments).result()
+        return capsys.readouterr().out
 
-    return report
+    return output
+
+
+@pytest.fixture
+def why(why_output):
+    return lambda: msgspec.json.decode(why_output("-ojson"), type=WhyReport)
 
 
 def objects_of(path, live):
@@ -205,3 +214,26 @@ async def test_kind_whose_first_list_fails_is_reported_until_it_is_read(live, wh
         live.api.guard = lambda _: None
         await live.computed(30)
         assert_agreement(live, why())
+
+
+@pytest.mark.parametrize("may_list", [True, False])
+async def test_what_if_sees_the_deployment_that_a_manifest_updates(
+    live, why_output, tmp_path, monkeypatch, may_list
+):
+    monkeypatch.chdir(tmp_path)
+    monkeypatch.setitem(object_store.KINDS, ("apps", "deployments"), "Deployment")
+    live.load([applied.node("a", 4), *applied.running(applied.service(3), "aaa")])
+    if not may_list:
+        live.api.guard = lambda request: FORBIDDEN if "/deployments" in request.path else None
+
+    async with live.showing("waitingCount"):
+        for replicas in 4, 5:
+            file = InputSource("new.json", as_list([applied.service(replicas)]).encode())
+            (tmp_path / file.name).write_bytes(file.data)
+
+            page = await live.feed.answer(live.builder.explain_manifests, file)
+
+            table, report = why_output("-f", file.name), why_output("-f", file.name, "-ojson")
+            assert_same_answers(json.loads(encode(page)), table, report)
+            if may_list:
+                assert len(page.jobs[0].pending) == replicas - 3

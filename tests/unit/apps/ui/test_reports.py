@@ -9,9 +9,9 @@ import pytest
 from bench import clusters
 from springtide.apps.ui import waiting
 from springtide.apps.ui.reports import ReportBuilder, encode
+from springtide.apps.ui.what_if import NewPods
 from springtide.apps.usage.devices import NodeCells
 from springtide.apps.why.causes import job_plan
-from springtide.base.errors import SpringtideError
 from springtide.cli.main import run
 from springtide.edge.files import read
 from springtide.state.registry import PlacementPolicies
@@ -143,7 +143,7 @@ def test_npu_chips_have_their_reported_health(builder):
 @pytest.mark.exhaustive
 @pytest.mark.parametrize("name", ["eks-gpu", "cold-zero"])
 def test_what_if_scales_up_tainted_and_empty_groups(builder, name):
-    plan = builder.plan_pods(builder.with_groups(example(name)), "gpu=1", 3).plan
+    plan = builder.plan(builder.with_groups(example(name)), NewPods("gpu=1", 3))
 
     assert plan.is_satisfied
     assert any("what-if/pod-2" in node.pods for group in plan.groups for node in group.nodes)
@@ -223,51 +223,6 @@ def test_old_autoscaler_status_is_reported_unless_it_is_a_tenants(builder, names
     assert [
         item["title"] for item in section(builder, decoded, "attention", "springtide")
     ] == titles
-
-
-@pytest.mark.exhaustive
-@pytest.mark.parametrize("job", ["distill", "finetune", "sweep", "train"])
-def test_pasted_manifest_gets_the_plan_and_verdict_of_the_commands(builder, job, capsys):
-    cluster, path = EXAMPLES / "job-check/cluster", EXAMPLES / f"job-check/jobs/{job}.yaml"
-
-    result = json.loads(
-        encode(builder.plan_manifest(example("job-check/cluster"), path.read_bytes()))
-    )
-
-    reports = {}
-    for command in "plan", "why":
-        run([command, "-f", str(cluster), "-f", str(path), "-o", "json"])
-        reports[command] = json.loads(capsys.readouterr().out)
-    assert result["jobs"] == reports["why"]["jobs"]
-    assert result["plan"] | {"input": None} == reports["plan"] | {"input": None}
-
-
-@pytest.mark.sampled
-@pytest.mark.parametrize(
-    ("old", "new", "message"),
-    [
-        ("name: sweep", "name: pretrain", "Job/ml/pretrain exists already"),
-        (": 2", ": 10001", "more than 10,000 pods"),
-        ("parallelism: 2", "parallelism: many", "parallelism"),
-        ("kind: Job", "kind: [", "the manifest"),
-        (
-            "apiVersion: batch/v1\nkind: Job",
-            "apiVersion: v1\nkind: Node",
-            "Node, which is no workload",
-        ),
-        (
-            "apiVersion: batch/v1\nkind: Job",
-            "apiVersion: v1\nkind: Secret",
-            "not a supported workload",
-        ),
-        (": 2", ": 0", "creates no pod"),
-    ],
-)
-def test_pasted_manifest_that_cannot_be_planned_is_rejected(builder, old, new, message):
-    text = (EXAMPLES / "job-check/jobs/sweep.yaml").read_text().replace(old, new)
-
-    with pytest.raises(SpringtideError, match=message):
-        builder.plan_manifest(example("job-check/cluster"), text.encode())
 
 
 def test_bidirectional_controls_are_sent_as_visible_escapes():

@@ -64,7 +64,7 @@ async def test_change_runs_only_the_simulations_of_the_open_view(live, section, 
 async def test_simulations_are_at_the_servers_time(live):
     live.now_s = 1000
     async with live.showing("usage"):
-        assert await live.feed.what_if(present_s) == 1000
+        assert await live.feed.answer(present_s) == 1000
 
 
 async def test_ages_advance_with_the_servers_clock_while_nothing_is_computed(live):

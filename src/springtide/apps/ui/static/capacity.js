@@ -10,6 +10,7 @@ import {
   atLeast,
   badge,
   bar,
+  details,
   emptyView,
   hourly,
   muted,
@@ -21,6 +22,7 @@ import {
   table,
 } from "ui/widgets.js";
 
+const CARDS_MAX = 5;
 const ACTIVITIES = {
   InProgress: ["Scaling up", "info"],
   Backoff: ["Backoff", "error"],
@@ -39,16 +41,16 @@ export function capacityView() {
   const section = (title, report, show) =>
     panel(title, report ? show(report) : muted("Computing…"));
   return [
-    autoscaler && panel("Autoscaler", autoscalerState(autoscaler)),
     h(
       "div",
       { class: "halves" },
-      section("Scale-up", plan, planReport),
       section("Scale-down", data.consolidation, (report) => [
         unseenWork(report),
         consolidation(report),
       ]),
+      section("Scale-up", plan, planReport),
     ),
+    autoscaler && panel("Autoscaler", autoscalerState(autoscaler)),
     !isExported && panel("What if", whatIf()),
     section("Headroom", data.headroom, headroom),
   ];
@@ -105,12 +107,32 @@ function headroom(report) {
   ];
 }
 
+/** The first table of `consolidate`: the groups with devices, and then the others. */
+function groupSavings(pools) {
+  const count = ({ removable, nodes, added }) =>
+    `${number(removable)} of ${number(nodes)}${added ? `, add ${number(added)}` : ""}`;
+  const saving = ({ monthlySaving, unpricedNodes, prepaidNodes }) =>
+    (unpricedNodes && !monthlySaving ? "unknown" : atLeast(monthlySaving, unpricedNodes > 0, 0)) +
+    (prepaidNodes ? ` (${number(prepaidNodes)} prepaid)` : "");
+  const changing = pools.filter((each) => each.removable || each.added);
+  const rows = changing.toSorted((a, b) => b.hasDevices - a.hasDevices);
+  const columns = {
+    Group: {
+      show: (each) => [each.name || "No group", !each.hasDevices && [" ", h("small", null, "CPU")]],
+    },
+    Remove: { value: (each) => each.removable, show: count },
+    "Saves per month": { value: (each) => each.monthlySaving, show: saving },
+  };
+  return table("Groups to scale down", rows, columns, { size: 20 });
+}
+
 function consolidation(report) {
-  const card = ({ name, moves, utilization, price, isPrepaid, needsOrder }) => ({
+  const card = ({ name, group, moves, utilization, price, isPrepaid, needsOrder }) => ({
     name,
     remark: [
       moves.length > 0 && bar({ allocated: utilization }, 1),
       [
+        group,
         moves.length ? `${percent(utilization)} requested` : "No moves",
         isPrepaid ? "prepaid" : price !== null && hourly(price),
         needsOrder && "drain last, one pod at a time",
@@ -137,10 +159,15 @@ function consolidation(report) {
     "To lift it": (rule) => rule.remedy,
   };
   const holds = new Set(report.pools.map((pool) => pool.heldBy).filter(Boolean));
+  const { removable } = report;
+  const cards = nodeCards("Removable nodes", removable, card);
   return [
     h("p", { class: "lead" }, report.summary),
+    groupSavings(report.pools),
     [...holds].map((cause) => h("p", { class: "warning" }, `But ${cause}.`)),
-    nodeCards("Removable nodes", report.removable, card),
+    removable.length > CARDS_MAX
+      ? details(`The ${plural(removable.length, "node")} and their moves`, cards)
+      : cards,
     table("Cheaper nodes", report.replaceable, cheaper, { size: 4 }),
     table("What each rule costs", report.ruleCosts, rules, { size: 4 }),
     table("Nodes that stay", reasons, columns, { size: 4 }),

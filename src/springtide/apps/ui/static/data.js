@@ -20,11 +20,11 @@ export function subscribe(names) {
   data.isSwitching = true;
 }
 
-/** Returns `{ plan, jobs }` for the cluster with more pods or a manifest, or `{ error }`. */
-export async function fetchWhatIf({ manifest, ...query }) {
-  const url = `what-if${location.search}&${new URLSearchParams(query)}`;
+/** Returns the server's report, or `{ error }`. */
+async function fetchReport(path, query, body) {
+  const url = `${path}${location.search}&${new URLSearchParams(query)}`;
   try {
-    const response = await fetch(url, manifest ? { method: "POST", body: manifest } : {});
+    const response = await fetch(url, body ? { method: "POST", body } : {});
     if (!response.ok) return { error: await response.text() };
     return await response.json();
   } catch {
@@ -32,15 +32,9 @@ export async function fetchWhatIf({ manifest, ...query }) {
   }
 }
 
-/** Returns the answer of `why` for one job, or null if there is none. */
-export async function fetchJob(name) {
-  try {
-    const response = await fetch(`job${location.search}&${new URLSearchParams({ name })}`);
-    return response.ok ? await response.json() : null;
-  } catch {
-    return null;
-  }
-}
+export const fetchWhatIf = (path, { manifest, ...pods }) => fetchReport(path, pods, manifest);
+/** A job that is not found has a report with only the reason, as `missing`. */
+export const fetchJob = (name) => fetchReport("job", { name });
 
 function connect(sections) {
   const events = new EventSource(`events${location.search}&sections=${sections}`);
@@ -87,10 +81,9 @@ function unpackDevice(cell, finding) {
     cores: sum(shares, (each) => each.cores),
     slots: sum(shares, (each) => each.slots),
   };
-  const text = [id, type, ...shares.map((each) => each.pod)].join(" ").toLowerCase();
   const total = { memory, cores, slots };
   const state = allocation === "Allocated" ? "Running" : allocation;
-  const device = { id, type, total, used, isUnhealthy, stranded, shares, allocation, state, text };
+  const device = { id, type, total, used, isUnhealthy, stranded, shares, allocation, state };
   return finding ? withFinding(device, finding) : device;
 }
 

@@ -2,7 +2,7 @@
 
 import { h } from "preact";
 import { allNodes, data, sum } from "ui/data.js";
-import { groupingSelect, heatmap, legend, selection } from "ui/heatmap.js";
+import { cellAnswer, groupingSelect, heatmap, legend, selection } from "ui/heatmap.js";
 import { memoize, view } from "ui/state.js";
 import { belongsTo, countsAs, STATES } from "ui/states.js";
 import { noDevices, statusBadge } from "ui/usage.js";
@@ -10,6 +10,7 @@ import { findItem, itemList } from "ui/waste.js";
 import {
   badge,
   gib,
+  isFound,
   link,
   muted,
   number,
@@ -38,8 +39,10 @@ const MARKS = {
   unhealthy: "Unavailable: unhealthy",
   partly: "Partly not running",
   flagged: "Running, but unhealthy",
+  draining: "Its pod is draining",
   stranded: "Stranded",
 };
+const HIDDEN = { hidden: "Hidden by the filters" };
 const OTHER_FILTERS = new Map([
   ["Allocated", (device) => device.allocation === "Allocated"],
   ["Stranded", (device) => device.stranded !== ""],
@@ -50,7 +53,7 @@ export function devicesView() {
   const { usage } = data;
   const { models, bill } = usage;
   if (!models.length) return noDevices();
-  const nodes = allNodes();
+  const nodes = withDrains(allNodes(), data.underWay?.draining);
   const isShared = hasShares(nodes);
   const metric = view.color === "cores" ? "cores" : "memory";
   // An item that is gone matches no device.
@@ -79,7 +82,7 @@ export function devicesView() {
         view.owner && itemPanel(item),
         panel(
           isShared ? `States and allocated ${metric}` : "States",
-          legend(legendEntries(nodes, isShared)),
+          legend({ ...legendEntries(nodes, isShared), ...(shown.hasHidden && HIDDEN) }),
           heatmap(shown),
         ),
         podsPanel(shown),
@@ -87,7 +90,7 @@ export function devicesView() {
       h(
         "div",
         { class: "side" },
-        h("div", { "aria-live": "polite" }, devicePanel(nodes, selection(shown))),
+        cellAnswer(devicePanel(nodes, selection(shown))),
         panel(
           "Models",
           table("Devices by model", models, {
@@ -100,6 +103,20 @@ export function devicesView() {
     ),
   ];
 }
+
+/** Gives each device the names of its pods that are `draining`. */
+const withDrains = memoize((nodes, workloads = []) => {
+  const keyOf = ({ workload }, { pod }) => `${workload.split("/")[1]}/${pod}`;
+  const keys = new Set(workloads.flatMap((each) => each.pods.map((pod) => keyOf(each, pod))));
+  const hosts = new Set(workloads.flatMap((each) => each.pods.map((pod) => pod.node)));
+  const marked = (device) => ({
+    ...device,
+    draining: device.shares.map((share) => share.pod).filter((pod) => keys.has(pod)),
+  });
+  return nodes.map((node) =>
+    hosts.has(node.name) ? { ...node, devices: node.devices.map(marked) } : node,
+  );
+});
 
 const hasShares = memoize((nodes) =>
   nodes.some((node) => node.devices.some(({ total }) => total.cores > 0 || total.slots !== 1)),
@@ -157,6 +174,7 @@ function markOf(device) {
   if (STATES[state].isMarked) return STATES[state].color;
   if (countsAs(device, "NotRunning")) return "partly";
   if (isUnhealthy) return "flagged";
+  if (device.draining?.length) return "draining";
   return device.stranded && "stranded";
 }
 
@@ -190,23 +208,28 @@ function podsPanel({ nodes, matches }) {
 
 const scene = memoize((nodes, metric, text, type, filter, item) => {
   const isOfItem = itemFilter(item);
+  const isNamed = ({ id, type, shares }) =>
+    isFound(id, text) ||
+    isFound(type, text) ||
+    shares.some(({ pod }) => isFound(text.includes("/") ? `pod/${pod}` : pod, text));
   const matches = (node, device) =>
     (!type || device.type === type) &&
     (!filter || filter(device)) &&
     isOfItem(node, device) &&
-    (!text || node.name.includes(text) || device.text.includes(text));
+    (!text || node.name.includes(text) || isNamed(device));
   const shown = nodes.filter((node) => node.devices.some((device) => matches(node, device)));
   // The link of a tile or an item leads to a device with its fault, without another click.
   const [node] = filter || item ? shown : [];
   return {
     nodes: shown,
     matches,
+    hasHidden: shown.some((node) => !node.devices.every((device) => matches(node, device))),
     first: node && {
       node: node.name,
       device: node.devices.findIndex((device) => matches(node, device)),
     },
-    color: (node, device) => (matches(node, device) ? levelColor(device, metric) : "dimmed"),
-    mark: (node, device) => matches(node, device) && markOf(device),
+    color: (node, device) => (matches(node, device) ? levelColor(device, metric) : "panel"),
+    mark: (node, device) => (matches(node, device) ? markOf(device) : "hidden"),
     label: (node) => [nodeBadge(node), " ", node.name],
   };
 });
@@ -225,7 +248,11 @@ function levelColor({ total, used, state }, metric) {
 function devicePanel(nodes, selected) {
   const node = nodes.find((each) => each.name === selected.node);
   const device = node?.devices[selected.device];
-  if (!device) return panel("Device", muted("Select a cell to see its state and its pods."));
+  if (!selected.node) return panel("Device", muted("Select a cell to see its state and its pods."));
+  if (!device) {
+    const text = node ? "has no such device" : "is not among the nodes";
+    return panel("Device", h("p", null, `${selected.node} ${text}.`));
+  }
   const { total, used, use } = device;
   const allocated = (label, metric, unit) => meter(label, used[metric], total[metric], unit);
   return panel(
@@ -236,6 +263,7 @@ function devicePanel(nodes, selected) {
     device.shares.filter((share) => share.problem).map(holderFault),
     node.problem && h("p", null, nodeBadge(node), ` ${node.problem} ${node.remedy}`),
     device.isUnhealthy && device.state !== "Starting" && muted("Unhealthy or out of service."),
+    device.draining?.map((pod) => h("p", null, swatch("draining"), `${pod} is draining.`)),
     device.stranded && h("p", null, swatch("stranded"), device.stranded),
     allocated("Memory allocated", "memory", " MiB"),
     allocated("Cores allocated", "cores"),

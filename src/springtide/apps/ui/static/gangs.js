@@ -1,13 +1,16 @@
 // The Gangs view: running and waiting ranks, and those that `springtide gang plan` places, on the topology.
 
 import { h } from "preact";
+import { absentJob, forgetAbsentJob } from "ui/answers.js";
 import { allNodes, data, sum } from "ui/data.js";
-import { groupingSelect, heatmap, legend } from "ui/heatmap.js";
+import { revealed } from "ui/focus.js";
+import { cellAnswer, groupingSelect, heatmap, legend } from "ui/heatmap.js";
 import { memoize, view } from "ui/state.js";
 import {
   abbreviate,
   emptyView,
   figures,
+  isFound,
   jobName,
   link,
   list,
@@ -43,27 +46,43 @@ const MISSES = {
 export function gangsView() {
   const all = collectJobs(data.gangs);
   const recent = recentPanel(data.gangs.recent);
+  const named = all.find((each) => each.job === view.job);
+  if (named) forgetAbsentJob();
+  const absent = view.job && !named && absentJob(view.job, "running or waiting gangs");
   if (!all.length) {
-    if (recent) return recent;
+    if (absent || recent) return [absent, recent];
     return emptyView(
       "The input has no gangs",
       "Gangs are read from pods and their PodGroups, or from job manifests.",
       !data.status.isLive && "kubectl get nodes,pods,podgroups -A -o json | springtide ui -f -",
     );
   }
-  const jobs = all.filter((each) => each.job.includes(searchText()));
-  const selected = jobs.find((each) => each.job === view.job) ?? jobs[0];
+  const jobs = all.filter((each) => each.job.includes(withoutKind(searchText())));
+  const selected = view.job ? named : jobs[0];
   const item = (each) =>
-    link({ job: each.job }, [each.job, " ", h("small", null, jobState(each))], each === selected);
+    link(
+      { job: each.job, node: "", device: "" },
+      [each.job, " ", h("small", null, jobState(each))],
+      each === selected,
+    );
   const evictions = data.gangs.plan?.evictions ?? [];
   return h(
     "div",
     { class: "split reversed" },
-    h("div", { class: "side menu" }, panel("Gangs", search("Job name"), list("Jobs", jobs, item))),
+    h(
+      "div",
+      { class: "side menu" },
+      panel(
+        "Gangs",
+        search("Job name"),
+        list("Jobs", jobs, item),
+        !jobs.length && muted("No job matches."),
+      ),
+    ),
     h(
       "div",
       null,
-      selected ? ranksPanel(selected) : panel("Ranks", muted("No job matches.")),
+      selected ? revealed(view.job, ranksPanel(selected)) : absent,
       recent,
       selected && topologyPanel(selected),
       evictions.length > 0 &&
@@ -79,10 +98,14 @@ export function gangsView() {
   );
 }
 
+/** The name of a gang has no kind, but the commands print one, as in `job/NAME`. */
+const withoutKind = (text) => text.replace(/^\w*(job|set|group|deployment)[/ ]/, "");
+
 function recentPanel({ entries, problems }) {
   if (!entries.length && !problems.length) return null;
-  const isFound = (each) => `${each.workload} ${each.evictedFor}`.includes(searchText());
-  const found = entries.filter(isFound);
+  const found = entries.filter((each) =>
+    [each.workload, each.evictedFor].some((label) => isFound(label, searchText())),
+  );
   const lost = (each) => `${each.isAssumed ? "~" : ""}${number(each.lostDeviceHours)}`;
   return panel(
     "Recent evictions",
@@ -211,11 +234,16 @@ function topologyPanel(job) {
     nodeLink(view.node),
     `: ${abbreviate(here) || "no pods of this job"}`,
   ];
-  return panel(
-    "Topology",
-    legend(LEGEND),
-    h("div", { class: "toolbar" }, groupingSelect(), h("span", { role: "status" }, status)),
-    heatmap(scene(allNodes(), job)),
+  return h(
+    "div",
+    null,
+    panel(
+      "Topology",
+      legend(LEGEND),
+      h("div", { class: "toolbar" }, groupingSelect()),
+      heatmap(scene(allNodes(), job)),
+    ),
+    cellAnswer(status && panel("Node", h("p", null, status))),
   );
 }
 

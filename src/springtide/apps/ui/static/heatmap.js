@@ -3,7 +3,8 @@
 
 import { h } from "preact";
 import { data, sum } from "ui/data.js";
-import { memoize, setView, view } from "ui/state.js";
+import { reveal, revealed } from "ui/focus.js";
+import { memoize, redraw, setView, view } from "ui/state.js";
 import { muted, plural, select, swatch } from "ui/widgets.js";
 
 const GROUPINGS = { superPod: "Super pod", group: "Node group", zone: "Zone", node: "Node" };
@@ -30,6 +31,10 @@ const MARKS = {
     Math.max(offset(x, size), offset(y, size)) > 0.33,
   starting: (x, _y, size) => offset(x, size) > 0.1 && offset(x, size) < 0.32,
   unknown: (x, y, size) => Math.hypot(offset(x, size), offset(y, size)) < 0.29,
+  // What a filter hides shrinks to a speck, which no state resembles.
+  hidden: (x, y, size) => Math.max(offset(x, size), offset(y, size)) < 0.1,
+  // A wedge that points down.
+  draining: (x, y, size) => y > size * 0.2 && offset(x, size) < 0.45 - (y / size) * 0.5,
   // The lower half, and the upper left corner.
   partly: (_x, y, size) => y >= size / 2,
   flagged: (x, y, size) => x + y < size * 0.7,
@@ -70,6 +75,7 @@ export function heatmap(scene, hasSide = true) {
 
 /** Matches `.split` in style.css. Measuring the element would force an extra layout. */
 function availableWidth(hasSide) {
+  if (innerWidth < 600) return innerWidth - 50;
   return Math.min(innerWidth, 1680) - (hasSide && innerWidth > 900 ? 420 : 94);
 }
 
@@ -87,7 +93,8 @@ class Grid {
   constructor(name, nodes, scale, widthMax) {
     const cells = Math.max(...nodes.map(cellCount));
     Object.assign(this, { name, nodes, scale });
-    this.columns = Math.min(cells, scale.columns);
+    const fitsRow = scale.columns * scale.pitch + scale.gap <= widthMax;
+    this.columns = Math.min(cells, fitsRow ? scale.columns : scale.columns / 2);
     this.blockWidth =
       Math.max(this.columns * scale.pitch, scale.label && LABEL_WIDTH_MIN) + scale.gap;
     this.blockHeight = Math.ceil(cells / this.columns) * scale.pitch + scale.gap + scale.label;
@@ -141,6 +148,32 @@ export function selection({ first }) {
   return { node: view.node, device: Number(view.device) || 0 };
 }
 
+/** Wraps what is said of the selected cell. It stays in sight while its map does. */
+export function cellAnswer(content) {
+  const backToMap = () =>
+    document.querySelector(".grid:has(.cursor) canvas")?.focus({ preventScroll: true });
+  const close = () => {
+    backToMap();
+    setView({ node: "", device: "" });
+  };
+  const button = view.node && h("button", { class: "more close", onClick: close }, "Close");
+  return revealed(view.node && `${view.node} ${view.device}`, [content, button], {
+    class: view.node ? "answer sheet" : "answer",
+    tabindex: view.node ? 0 : -1,
+    "aria-live": "polite",
+    onKeyDown: (event) => event.key === "Escape" && backToMap(),
+  });
+}
+
+/** Selects a cell, and keeps it in sight beside its answer. */
+function choose(cell, { keepsFocus = false } = {}) {
+  if (!cell) return;
+  setView(cell);
+  redraw();
+  if (!keepsFocus) reveal(document.querySelector(".sheet"));
+  document.querySelector(".cursor")?.scrollIntoView({ block: "nearest" });
+}
+
 function groupMap(grid, scene) {
   const { name, nodes, scale } = grid;
   const selected = () => {
@@ -152,16 +185,14 @@ function groupMap(grid, scene) {
     height: grid.height,
     tabindex: 0,
     role: "application",
-    "aria-label": `Devices of ${name}. Select one with the arrow keys.`,
-    onClick: (event) => setView(grid.at(event)),
+    "aria-label": `Devices of ${name}. The arrow keys select one, and Enter goes to its details.`,
+    onClick: (event) => choose(grid.at(event)),
     onMouseMove: (event) => event.target.setAttribute("title", grid.at(event)?.node ?? ""),
     onKeyDown: (event) => {
+      if (event.key === "Enter") choose(grid.selection(...selected()));
       if (!event.key.startsWith("Arrow") || event.altKey || event.metaKey) return;
       event.preventDefault();
-      setView(grid.step(...selected(), event.key));
-      requestAnimationFrame(() =>
-        document.querySelector(".cursor")?.scrollIntoView({ block: "nearest" }),
-      );
+      choose(grid.step(...selected(), event.key), { keepsFocus: true });
     },
     ref: (element) => {
       if (!element) return;

@@ -1,26 +1,17 @@
 // The page frame: navigation, the state of the data, and problems of the input.
 
 import { h, render } from "preact";
+import { foldedNotes, incompleteNotice, isIncomplete } from "ui/answers.js";
 import { capacityView } from "ui/capacity.js";
 import { data, isExported, subscribe } from "ui/data.js";
 import { devicesView } from "ui/devices.js";
+import { keepingAnswerInSight } from "ui/focus.js";
 import { gangsView } from "ui/gangs.js";
 import { overview } from "ui/overview.js";
 import { view } from "ui/state.js";
 import { usageView } from "ui/usage.js";
 import { waitingView } from "ui/waiting.js";
-import {
-  badge,
-  details,
-  list,
-  muted,
-  number,
-  plural,
-  problemText,
-  select,
-  viewLink,
-  withCode,
-} from "ui/widgets.js";
+import { badge, DAY_S, muted, number, plural, select, time, viewLink } from "ui/widgets.js";
 
 // A view is drawn once it has the sections that it `needs`; the `later` ones may follow.
 const VIEWS = [
@@ -36,7 +27,7 @@ const VIEWS = [
     name: "devices",
     title: "Devices",
     show: devicesView,
-    needs: ["usage", "modelStates", "nodes"],
+    needs: ["usage", "modelStates", "nodes", "underWay"],
     // A waste item is shown with its advice.
     get later() {
       return view.owner ? ["hasAdvice"] : [];
@@ -73,7 +64,6 @@ const THEMES = [
   ["dark", "Dark"],
 ];
 const prefersDark = matchMedia("(prefers-color-scheme: dark)");
-const time = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "long" }).format;
 
 function draw() {
   const current =
@@ -130,61 +120,48 @@ function header(current, stale) {
     null,
     h("h1", null, "Springtide"),
     h("nav", { "aria-label": "Views" }, tabs.map(tab)),
-    caveats(current).length > 0 && badge("Incomplete", "warning"),
+    isIncomplete(reportsOf(current)) && badge("Incomplete", "warning"),
     status &&
       h(
         "p",
         { class: "source muted", title: status.source },
         h("span", { class: `dot ${state.toLowerCase()}` }, state),
-        ` · ${status.source}`,
+        [dataAge(status), status.source].map((text) => text && ` · ${text}`),
       ),
   );
 }
 
+function dataAge({ isLive, presentS }) {
+  const days = Math.floor((Date.now() / 1000 - presentS) / DAY_S);
+  return !isLive && presentS > 0 && days > 0 && `${plural(days, "day")} old`;
+}
+
 function footer() {
+  const dated = (unixS) => time(unixS, { withDay: true, withSeconds: true });
+  const origin = ({ isLive, presentS, readS }) => {
+    if (isLive) return `Read ${dated(readS)}.`;
+    return presentS ? `The data is from ${dated(presentS)}.` : "The data has no time.";
+  };
   return h(
     "footer",
     null,
-    muted(data.status && `Read ${time(data.status.readS * 1000)}. This page changes nothing.`),
+    muted(data.status && `${origin(data.status)} This page changes nothing.`),
     select("Theme", "theme", THEMES),
   );
 }
 
-/** Returns the distinct `texts` of the reports that a view shows. */
-function collect(current, texts) {
-  const reports = [...current.needs, ...current.later]
+/** Returns the reports that a view shows. */
+const reportsOf = (current) =>
+  [...current.needs, ...current.later]
     .map((name) => (name === "gangs" ? data.gangs?.plan : data[name]))
     .filter((each) => each?.problems);
-  return [...new Set(reports.flatMap(texts))];
-}
-
-const caveats = (current) =>
-  collect(current, (report) => report.problems.filter((each) => each.isBlocking).map(problemText));
 
 function content(current) {
-  const blocking = caveats(current);
-  const notes = collect(current, (report) => [
-    ...report.problems.filter((each) => !each.isBlocking).map(problemText),
-    ...(report.notEvaluated ?? []).map(
-      (each) => `Not evaluated: ${each.field} of ${plural(each.pods, "pod")}.`,
-    ),
-    ...(report.input.usedNotes ?? report.input.notes),
-    ...(report.priceSources ?? []).map((source) => `Prices: ${source}.`),
-  ]);
-  return [
-    current.show(),
-    blocking.length > 0 &&
-      h(
-        "div",
-        { class: "warning" },
-        h("b", null, "The result is incomplete."),
-        list("Problems", blocking, withCode, 3),
-      ),
-    notes.length > 0 && details(`Warnings and assumptions (${notes.length})`, list("Notes", notes)),
-  ];
+  const reports = reportsOf(current);
+  return [current.show(), incompleteNotice(reports), foldedNotes(reports)];
 }
 
-addEventListener("redraw", draw);
+addEventListener("redraw", () => keepingAnswerInSight(draw));
 addEventListener("resize", draw);
 addEventListener("visibilitychange", draw);
 prefersDark.addEventListener("change", draw);

@@ -2,17 +2,10 @@
 
 import { h } from "preact";
 import { legend } from "ui/heatmap.js";
-import { bar, gib, muted, number, panel, plural, table, viewLink } from "ui/widgets.js";
+import { bar, gib, muted, number, panel, plural, table, time, viewLink } from "ui/widgets.js";
 
 const NAMESPACES_MAX = 5;
-const time = new Intl.DateTimeFormat("en", {
-  month: "short",
-  day: "numeric",
-  hour: "2-digit",
-  minute: "2-digit",
-  hourCycle: "h23",
-});
-const at = (text) => time.format(new Date(text));
+const at = (text) => time(Date.parse(text) / 1000, { withDay: true });
 
 export function measuredPanels({ measured }) {
   if (!measured) return null;

@@ -25,8 +25,8 @@ export function redraw() {
 addEventListener("hashchange", () => {
   const before = view.view;
   view = readFragment();
-  redraw();
   if (view.view !== before) scrollTo(0, 0);
+  redraw();
 });
 
 /** Caches the last result of a function, comparing its arguments by identity. */

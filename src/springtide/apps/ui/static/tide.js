@@ -3,7 +3,16 @@
 import { h } from "preact";
 import { data } from "ui/data.js";
 import { redraw } from "ui/state.js";
-import { details, deviceCount, list, number, panel, plural, swatch } from "ui/widgets.js";
+import {
+  details,
+  deviceCount,
+  list,
+  number,
+  panel,
+  plural,
+  swatch,
+  time as utcTime,
+} from "ui/widgets.js";
 
 // From the bottom up, as Band in ui/tide_bands.py.
 const BANDS = [
@@ -114,16 +123,8 @@ function axis(name, labels) {
   return h("div", { class: name }, items);
 }
 
-function timeFormat(spanS) {
-  const { format } = new Intl.DateTimeFormat(undefined, {
-    ...(spanS > 12 * HOUR_S && { month: "short", day: "numeric" }),
-    hour: "numeric",
-    hourCycle: "h23",
-    minute: "2-digit",
-    ...(spanS < HOUR_S && { second: "2-digit" }),
-  });
-  return (unixS) => format(unixS * 1000);
-}
+const timeFormat = (spanS) => (unixS) =>
+  utcTime(unixS, { withDay: spanS > 12 * HOUR_S, withSeconds: spanS < HOUR_S });
 
 const symbol = ({ kind }) => h("i", { class: `mark ${kind}`, "aria-hidden": true }, SYMBOLS[kind]);
 

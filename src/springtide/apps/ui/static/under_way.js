@@ -88,13 +88,14 @@ function drainingWorkload({ workload, current, desired, pods }) {
   ];
 }
 
-function drainingPod({ pod, work, deadlineS }) {
+function drainingPod({ pod, node, work, deadlineS }) {
   const left = work
     ? `${plural(work.requests, "request")} left (${time(work.countedS)})`
     : "work left not known";
   return [
     `${pod}: `,
     h("span", { class: "state" }, left),
+    node && muted(["On ", nodeLink(node)]),
     deadlineS > 0 && muted(`Grace period ends ${time(deadlineS)}`),
   ];
 }

@@ -11,6 +11,7 @@ import {
   bar,
   emptyView,
   gib,
+  isFound,
   jobName,
   muted,
   nodeLink,
@@ -82,8 +83,8 @@ export const noDevices = () =>
 
 const matching = memoize((rows, text) =>
   rows.filter((row) =>
-    [row.name, row.group, row.status, ...(row.models ?? [])].some((each) =>
-      each?.toLowerCase().includes(text),
+    [row.name, row.group, row.status, ...(row.models ?? [])].some(
+      (each) => each && isFound(each, text),
     ),
   ),
 );

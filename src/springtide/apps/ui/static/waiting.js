@@ -1,8 +1,10 @@
 // The Waiting view: the jobs and the stuck pods of `springtide why`, with its answers.
 
 import { h } from "preact";
+import { absentJob, adviceList, forgetAbsentJob } from "ui/answers.js";
 import { data, fetchJob, isExported } from "ui/data.js";
-import { groupingSelect, heatmap } from "ui/heatmap.js";
+import { reveal, revealed } from "ui/focus.js";
+import { cellAnswer, groupingSelect, heatmap } from "ui/heatmap.js";
 import { memoize, redraw, view } from "ui/state.js";
 import {
   abbreviate,
@@ -10,6 +12,7 @@ import {
   bar,
   details,
   emptyView,
+  isFound,
   jobName,
   link,
   list,
@@ -44,26 +47,29 @@ const WANTS_MAX = 3;
 const alone = { key: "", verdict: null, isPending: false };
 
 const verdictBadge = (text, verdict) => badge(text, TONES[text] ?? TONES[verdict] ?? "neutral");
-export const wantText = ({ pods, text }) =>
-  text ? `${number(pods)} × ${text}` : plural(pods, "pod");
+const wantText = ({ pods, text }) => (text ? `${number(pods)} × ${text}` : plural(pods, "pod"));
 
 export function waitingView() {
   const all = data.waiting;
-  if (!all.length) {
-    return emptyView(
-      data.why?.input.pods === 0 ? "The input has no pods" : "No job is waiting",
-      "To see whether a job would start, paste it under Capacity, or add it to the input.",
-      "springtide ui cluster.json job.yaml",
-    );
-  }
+  const asked = view.job ?? (view.pod && `Pod/${view.pod}`);
+  const named = all.find((each) =>
+    view.job ? each.job === view.job : each.pods.includes(view.pod),
+  );
+  if (named) forgetAbsentJob();
+  const absent = asked && !named && absentJob(asked, "waiting jobs");
+  if (!all.length) return absent || noJobs();
   const text = searchText();
+  const names = (job) => [
+    job.job,
+    job.queue,
+    ...job.pods.map((pod) => (text.includes("/") ? `Pod/${pod}` : pod)),
+  ];
   const jobs = all.filter(
     (each) =>
-      (!view.cause || each.cause === view.cause) &&
-      [each.job, each.queue, ...each.pods].some((name) => name.toLowerCase().includes(text)),
+      (!view.cause || each.cause === view.cause) && names(each).some((name) => isFound(name, text)),
   );
-  const selected =
-    jobs.find((each) => each.job === view.job || each.pods.includes(view.pod)) ?? jobs[0];
+  // Whatever the filters hide, no other job stands in for the one that was asked about.
+  const selected = asked ? named : jobs[0];
   const choice = (cause, title, count) => [
     { cause },
     [title, " ", h("small", null, number(count))],
@@ -80,19 +86,32 @@ export function waitingView() {
       search("Job, pod or queue"),
     ),
     panel("Jobs", jobs.length ? jobTable(jobs, selected) : muted("No job matches.")),
-    selected && jobDetails(selected),
+    // Both answers have the same place, so a job that starts does not take the focus again.
+    selected ? jobDetails(selected, asked) : [absent],
   ];
 }
 
+function noJobs() {
+  const where = isExported
+    ? "pass it to `springtide why`"
+    : "paste it under Capacity, or pass it to `springtide why`";
+  return emptyView(
+    data.why?.input.pods === 0 ? "The input has no pods" : "No job is waiting",
+    withCode(`To see whether a job would start, ${where}.`),
+    "springtide why -f job.yaml",
+  );
+}
+
 function jobTable(jobs, selected) {
-  const select = (job) => (text) => link({ job, pod: "", reason: "" }, text, job === selected.job);
+  const select = (job) => (text) =>
+    link({ job, pod: "", reason: "", node: "" }, text, job === selected?.job);
   const wants = (job) =>
     h(
       "span",
       { title: job.requests.map(([count, text]) => `${number(count)} × ${text}`).join("\n") },
       abbreviate(job.wants.map(wantText), WANTS_MAX),
     );
-  const onClick = () => document.querySelector("[aria-label=Verdict]").scrollIntoView();
+  const onClick = () => reveal(document.querySelector(".answer"));
   // The answer below states the cause of the selected job.
   const cause = (each) =>
     each === selected ? h("button", { class: "more", onClick }, "See the answer") : each.summary;
@@ -126,14 +145,14 @@ export function quotaBar({ flavor, resource, used, quotaLeft, problem }) {
   );
 }
 
-function jobDetails(job) {
+function jobDetails(job, asked) {
   const pods = new Set(job.pods);
   const entries = (data.why?.pods ?? [])
     .map((entry) => ({ ...entry, pods: entry.pods.filter((pod) => pods.has(pod)) }))
     .filter((entry) => entry.pods.length);
   const entry = entries.find((each) => each.pods.includes(view.pod)) ?? entries[0];
   const choice = (each) => [
-    { pod: each.pods[0], reason: "" },
+    { job: job.job, pod: each.pods[0], reason: "" },
     abbreviate(each.pods, 1),
     each === entry,
   ];
@@ -141,21 +160,19 @@ function jobDetails(job) {
   const listed = verdicts.find((each) => each.job === job.job);
   const checked = job.needsCheck && !isExported && checkedVerdict(job);
   const { answer, evidence, advice } = checked || job;
-  return [
-    panel(
-      "Verdict",
-      h("h3", null, jobName(job.job)),
-      h("p", { class: "lead" }, answer || "Evaluating…"),
-      evidence.length > 0 && h("p", null, evidence.join(" ")),
-      adviceList(advice),
-      job.needsCheck && !checked && muted(withCode(checkNote(job))),
-      job.doubt && muted(["Incomplete: ", withCode(job.doubt)]),
-      timeline(listed?.timeline ?? []),
-      entries.length > 1 && segments("Pods", entries.slice(0, 8).map(choice)),
-      entry && explanation(entry, job, advice),
-    ),
-    entry?.verdicts.length > 0 && rejections(entry),
-  ];
+  const verdict = panel(
+    "Verdict",
+    h("h3", null, jobName(job.job)),
+    h("p", { class: "lead" }, answer || "Evaluating…"),
+    evidence.length > 0 && h("p", null, evidence.join(" ")),
+    adviceList(advice),
+    job.needsCheck && !checked && muted(withCode(checkNote(job))),
+    job.doubt && muted(["Incomplete: ", withCode(job.doubt)]),
+    timeline(listed?.timeline ?? []),
+    entries.length > 1 && segments("Pods", entries.slice(0, 8).map(choice)),
+    entry && explanation(entry, job, advice),
+  );
+  return [revealed(asked, verdict), entry?.verdicts.length > 0 && rejections(entry)];
 }
 
 /**
@@ -166,8 +183,8 @@ function checkedVerdict({ job, answer, evidence, advice }) {
   const key = JSON.stringify([job, answer, evidence, advice]);
   if (key !== alone.key && !alone.isPending) {
     alone.isPending = true;
-    fetchJob(job).then((verdict) => {
-      Object.assign(alone, { key, verdict, isPending: false });
+    fetchJob(job).then((report) => {
+      Object.assign(alone, { key, verdict: report.jobs?.[0], isPending: false });
       redraw();
     });
   }
@@ -189,15 +206,6 @@ function timeline(entries) {
       h("h3", null, "Timeline"),
       table("Timeline", entries, columns, { size: Infinity }),
     ]
-  );
-}
-
-export function adviceList(advice) {
-  const item = ({ text, command }) =>
-    h("li", null, withCode(text), command && [" ", h("code", null, command)]);
-  return (
-    advice.length > 0 &&
-    h("div", { class: "callout" }, h("ol", { "aria-label": "What would help" }, advice.map(item)))
   );
 }
 
@@ -248,11 +256,11 @@ const scene = memoize((nodes, verdicts, only) => {
 function rejections({ verdicts }) {
   const shown = scene(data.nodes, verdicts, view.reason);
   const selected = shown.byNode.get(view.node);
-  return panel(
+  const map = panel(
     "Result by node",
     table("Rejection reasons", verdicts, {
       Result: (each) =>
-        link({ reason: reasonOf(each) }, [swatch(shown.colorOf(each)), reasonOf(each)]),
+        link({ reason: reasonOf(each), node: "" }, [swatch(shown.colorOf(each)), reasonOf(each)]),
       Nodes: (each) => each.nodes.length,
       Details: (each) => each.sentence,
     }),
@@ -261,12 +269,10 @@ function rejections({ verdicts }) {
       { class: "toolbar" },
       groupingSelect(),
       view.reason && link({ reason: "" }, "Show all nodes"),
-      h(
-        "span",
-        { role: "status" },
-        selected && [nodeLink(view.node), `: ${selected.sentence || reasonOf(selected)}`],
-      ),
     ),
     heatmap(shown, false),
   );
+  const text = selected ? selected.sentence || reasonOf(selected) : "it is not among these nodes.";
+  const answer = view.node && panel("Node", h("p", null, nodeLink(view.node), `: ${text}`));
+  return h("div", null, map, cellAnswer(answer));
 }

@@ -1,136 +1,194 @@
 // The what-if form: more pods of one size, or a pasted manifest.
 
 import { h } from "preact";
+import { foldedNotes, incompleteNotice, whyAnswers } from "ui/answers.js";
 import { data, fetchWhatIf } from "ui/data.js";
+import { reveal } from "ui/focus.js";
 import { planReport } from "ui/plan.js";
-import { memoize, redraw, setView, view } from "ui/state.js";
-import { adviceList, wantText } from "ui/waiting.js";
-import {
-  abbreviate,
-  details,
-  jobName,
-  muted,
-  problemText,
-  segments,
-  select,
-  withCode,
-} from "ui/widgets.js";
+import { redraw, setView, view } from "ui/state.js";
+import { muted, plural, segments } from "ui/widgets.js";
 
-// A manifest stays out of the URL, and so out of the browser's history.
-let manifest = "";
-let submissions = 0;
+const POD_FIELDS = {
+  count: "8",
+  resource: "",
+  model: "",
+  devices: "1",
+  deviceMemory: "",
+  cpu: "2",
+  memory: "8",
+};
+// What is typed outlives the view. A manifest stays out of the URL, and so of the browser's history.
+const typed = { ...POD_FIELDS, manifest: "" };
+// The last question of each input, with the responses that have come.
+const asked = { pods: undefined, manifest: undefined };
+let linked = "";
+
+const warning = (text) => h("p", { class: "warning" }, text);
+const podFields = (values) =>
+  Object.fromEntries(Object.keys(POD_FIELDS).map((name) => [name, values[name] ?? ""]));
+const currentInput = () => (view.input === "manifest" ? "manifest" : "pods");
+const chosenResource = () =>
+  data.resources.find((each) => each.name === typed.resource) ?? data.resources[0];
 
 export function whatIf() {
-  const isManifest = view.input === "manifest";
-  const [size, text] = isManifest ? ["", manifest] : [view.size, ""];
+  followLink();
+  const input = currentInput();
   return [
     segments("Input", [
-      [{ input: "" }, "More pods", !isManifest],
-      [{ input: "manifest" }, "A manifest", isManifest],
+      [{ input: "" }, "More pods", input === "pods"],
+      [{ input: "manifest" }, "A manifest", input === "manifest"],
     ]),
-    isManifest ? manifestForm() : podsForm(),
+    h(
+      "form",
+      { key: input, class: "fields", onSubmit },
+      input === "pods" ? podsForm() : manifestForm(),
+      h("button", null, "Check"),
+    ),
     h(
       "div",
-      { "aria-live": "polite" },
-      (size || text) && result(request(size, view.count ?? "1", view.for ?? "", text, submissions)),
+      { id: "what-if", class: "answer", tabindex: -1, "aria-live": "polite" },
+      asked[input] && result(asked[input]),
     ),
   ];
 }
 
-function form(key, submit, ...fields) {
-  const onSubmit = (event) => {
-    event.preventDefault();
-    submissions++;
-    submit(Object.fromEntries(new FormData(event.target)));
+/** The URL has the fields of the last question about pods, so a link asks it again. */
+function followLink() {
+  const fields = podFields(view);
+  if (!view.count || JSON.stringify(fields) === linked) return;
+  linked = JSON.stringify(fields);
+  Object.assign(typed, fields);
+  ask("pods");
+}
+
+function onSubmit(event) {
+  event.preventDefault();
+  if (currentInput() === "pods") {
+    linked = "";
+    setView(podFields(typed));
+  } else {
+    ask("manifest");
+  }
+  redraw();
+}
+
+function question(input) {
+  if (input === "manifest") return { manifest: typed.manifest };
+  const resource = chosenResource();
+  const amounts = [
+    [typed.resource || resource?.name, typed.devices],
+    [resource?.memory, typed.deviceMemory],
+    ["cpu", typed.cpu],
+    ["memory", typed.memory, "Gi"],
+  ];
+  const size = amounts
+    .filter(([name, amount]) => name && Number(amount) !== 0)
+    .map(([name, amount, unit = ""]) => `${name}=${Number(amount) || amount}${unit}`)
+    .join(",");
+  return { size: size || "cpu=0", count: Number(typed.count), model: typed.model };
+}
+
+const isOutdated = (own) => JSON.stringify(own.question) !== JSON.stringify(question(own.input));
+
+async function ask(input) {
+  const own = { input, question: question(input), readS: data.status.readS };
+  asked[input] = own;
+  own.report = await fetchWhatIf("what-if", own.question);
+  redraw();
+  // Somebody who has gone on typing keeps the focus.
+  if (asked[currentInput()] === own && !isOutdated(own)) reveal(document.getElementById("what-if"));
+}
+
+/** `resets` are the fields whose values may not suit the new one. */
+function control(tag, name, { resets, ...props }, options) {
+  const onInput = (event) => {
+    Object.assign(typed, resets, { [name]: event.target.value });
     redraw();
   };
-  return h("form", { key, class: "fields", onSubmit }, fields, h("button", null, "Plan"));
+  const items = options?.map((each) => h("option", { value: each }, each || "Any"));
+  return h(tag, { name, value: typed[name], onInput, ...props }, items);
 }
 
 function podsForm() {
-  const { resources } = data;
-  const resource = resources.find((each) => each.name === view.resource) ?? resources[0];
-  const field = (label, name, example, props) => {
-    const input = { name, type: "number", min: 0, defaultValue: view[name] ?? example, ...props };
-    return h("label", { key: name }, label, h("input", input));
-  };
+  const resource = chosenResource();
   const models = (data.models ?? []).filter((each) => each.resource === resource?.name);
-  const model = models.find((each) => each.name === view.model);
-  const options = (items) => items.map(({ name }) => [name, name]);
-  const submit = (values) => {
-    const amounts = [
-      [resource?.name, values.devices],
-      [resource?.memory, values.deviceMemory],
-      ["cpu", values.cpu],
-      ["memory", values.memory, "Gi"],
-    ];
-    const given = amounts.filter(([, amount]) => Number(amount) > 0);
-    const size = given.map(([name, amount, unit = ""]) => `${name}=${amount}${unit}`).join(",");
-    setView({ ...values, size: size || "cpu=0", for: values.model ?? "" });
+  const model = models.find((each) => each.name === typed.model);
+  const field = (label, name, props) =>
+    h("label", { key: name }, label, control("input", name, { type: "number", min: 0, ...props }));
+  // A link may name a choice that this cluster lacks. The answer then says so.
+  const choice = (label, name, names, props) => {
+    const options = [...new Set([...names, typed[name] || names[0]])];
+    return h("label", { key: name }, label, control("select", name, props, options));
   };
-  return form(
-    "pods",
-    submit,
-    field("Pods", "count", "8", { min: 1, max: 10_000, required: true }),
-    resources.length > 1 && select("Resource", "resource", options(resources), resource.name),
-    models.length > 1 &&
-      select("Model", "model", [["", "Any"], ...options(models)], model?.name ?? ""),
-    resource && field("Devices each", "devices", "1", { title: resource.name }),
+  const names = (items) => items.map((each) => each.name);
+  return [
+    field("Pods", "count", { min: 1, max: 10_000, required: true }),
+    data.resources.length > 1 &&
+      choice("Resource", "resource", names(data.resources), {
+        value: typed.resource || resource.name,
+        resets: { model: "", deviceMemory: "" },
+      }),
+    (models.length > 1 || typed.model) && choice("Model", "model", ["", ...names(models)], {}),
+    resource && field("Devices each", "devices", { title: resource.name }),
     resource?.memory &&
-      (!model || model.hamiType) &&
-      field("Device memory, MiB", "deviceMemory", "", { placeholder: "All" }),
-    field("CPUs each", "cpu", "2", { step: "any" }),
-    field("Memory, GiB", "memory", "8", { step: "any" }),
-  );
+      (!model || model.hamiType || typed.deviceMemory) &&
+      field("Device memory, MiB", "deviceMemory", { placeholder: "All" }),
+    field("CPUs each", "cpu", { step: "any" }),
+    field("Memory, GiB", "memory", { step: "any" }),
+  ];
 }
 
 function manifestForm() {
-  const props = { name: "manifest", rows: 8, required: true, spellcheck: false };
-  return form(
-    "manifest",
-    (values) => {
-      manifest = values.manifest;
-    },
+  const text = control("textarea", "manifest", { rows: 8, required: true, spellcheck: false });
+  return h("label", { class: "wide" }, "Manifests as for kubectl apply, in YAML or JSON", text);
+}
+
+function result(own) {
+  const { report } = own;
+  if (!report) return muted("Checking…");
+  const isOld = isOutdated(own);
+  return [
+    isOld && warning("Outdated: the input has changed since this answer. Check it again."),
+    own.readS !== data.status.readS && muted("The cluster has changed since this answer."),
     h(
-      "label",
-      { class: "wide" },
-      "Jobs or other workloads, as YAML or JSON",
-      h("textarea", { ...props, defaultValue: manifest }),
+      "div",
+      { class: isOld ? "outdated" : undefined },
+      report.error ? warning(report.error) : [intro(report), whyAnswers(report), foldedPlan(own)],
     ),
-  );
+  ];
 }
 
-/** Returns a result that is filled in when the response arrives. */
-const request = memoize((size, count, model, manifest, _submission) => {
-  const pending = { readS: data.status.readS };
-  fetchWhatIf(manifest ? { manifest } : { size, count, model }).then((response) => {
-    Object.assign(pending, response);
+function intro({ jobs, waiting, answers }) {
+  if (waiting)
+    return muted(`This adds no job. With it, the cluster has ${plural(waiting, "waiting job")}.`);
+  return !jobs.length && !answers.length && muted("This adds no job, and no pod is pending.");
+}
+
+/** The plan for the whole cluster takes many times as long as the answer, so it waits to be opened. */
+function foldedPlan(own) {
+  const onToggle = async (event) => {
+    own.isOpen = event.target.open;
+    if (!own.isOpen || own.isPlanning || (own.plan && !own.plan.error)) return;
+    own.isPlanning = true;
+    Object.assign(own, {
+      plan: await fetchWhatIf("what-if/plan", own.question),
+      isPlanning: false,
+    });
     redraw();
-  });
-  return pending;
-});
-
-function result({ plan, jobs, error, readS }) {
-  const warning = (text) => h("p", { class: "warning" }, text);
-  if (!plan) return error ? warning(error) : muted("Planning…");
-  const problems = plan.problems.filter((each) => each.isBlocking).map(problemText);
-  return [
-    readS !== data.status.readS && muted("The cluster has changed since this plan."),
-    jobs.map(verdict),
-    details("The plan for all pending pods, with these", [
-      problems.length > 0 && warning(`Incomplete: ${abbreviate(problems)}`),
+  };
+  const show = (plan) => {
+    if (plan.error) return warning(plan.error);
+    const reports = [plan];
+    return [
+      incompleteNotice(reports, "Problems of the plan"),
       planReport(plan),
-    ]),
-  ];
-}
-
-function verdict({ job, wants, answer, evidence, advice, provisional, remedy }) {
-  const demand = wants.map(wantText).join(", ");
-  return [
-    h("h3", null, view.input === "manifest" ? jobName(job) : `A job of ${demand}`),
-    h("p", { class: "lead" }, answer),
-    evidence.length > 0 && h("p", null, evidence.join(" ")),
-    adviceList(advice),
-    provisional ? muted(["Incomplete: ", withCode(remedy)]) : !advice.length && withCode(remedy),
-  ];
+      foldedNotes(reports, "Notes on the plan"),
+    ];
+  };
+  return h(
+    "details",
+    { key: own, open: own.isOpen, onToggle },
+    h("summary", null, "The plan for all pending pods, with these"),
+    own.plan ? show(own.plan) : muted("Planning…"),
+  );
 }

@@ -4,6 +4,7 @@ import { h } from "preact";
 import { data } from "ui/data.js";
 import { href, redraw, setView, view } from "ui/state.js";
 
+export const DAY_S = 86_400;
 const PAGE_SIZE = 8;
 const pageSizes = new Map();
 const collator = new Intl.Collator("en", { numeric: true });
@@ -31,17 +32,13 @@ export function money(amount, digits = 2) {
 export const atLeast = (amount, isPartial, digits) =>
   `${isPartial ? "at least " : ""}${money(amount, digits)}`;
 
-export function time(unixS) {
-  const date = new Date(unixS * 1000);
-  const isToday = date.toDateString() === new Date().toDateString();
-  const day = isToday ? {} : { month: "short", day: "numeric" };
-  return date.toLocaleString("en", {
-    ...day,
-    hour: "2-digit",
-    minute: "2-digit",
-    hourCycle: "h23",
-  });
+/** All times are in UTC, as are those in the reports' sentences and in kubectl's output. */
+export function time(unixS, { withSeconds = false, withDay = !isToday(unixS) } = {}) {
+  const text = new Date(unixS * 1000).toISOString();
+  return `${withDay ? `${text.slice(0, 10)} ` : ""}${text.slice(11, withSeconds ? 19 : 16)} UTC`;
 }
+
+const isToday = (unixS) => Math.floor(unixS / DAY_S) === Math.floor(Date.now() / 1000 / DAY_S);
 
 /** Shows `Kind/namespace/name` as the name, with the kind in small type. */
 export function jobName(label, wrap = (text) => text) {
@@ -117,6 +114,15 @@ export function search(placeholder) {
 }
 
 export const searchText = () => (view.q ?? "").trim().toLowerCase();
+
+/** `Kind/namespace/name` is also found as the commands print it: `kind/name`, `Kind namespace/name`. */
+export function isFound(label, text) {
+  if (!text) return true;
+  const name = label.toLowerCase();
+  if (name.includes(text)) return true;
+  const path = text.replace(" ", "/");
+  return path.includes("/") && (name.includes(path) || name.replace(/\/.*\//, "/").includes(path));
+}
 
 /** Renders the first items of the list `id` with `show`, and a button for more. */
 export function paged(id, items, show, firstSize = PAGE_SIZE) {
@@ -198,8 +204,4 @@ function sorted(rows, value, sign) {
     const [a, b] = [value(first), value(second)];
     return isAbsent(a) || isAbsent(b) ? isAbsent(a) - isAbsent(b) : sign * compare(a, b);
   });
-}
-
-export function problemText({ source, object, field, message }) {
-  return [source, object, field, message].filter(Boolean).join(": ");
 }
