@@ -63,7 +63,7 @@ def figures(nodes: int, seeds: Sequence[int], repeat: int) -> Iterator[Figure]:
     with tempfile.TemporaryDirectory() as temporary:
         folder = Path(temporary)
         peak, night, small, job = (folder / f"{n}.json" for n in ("peak", "night", "small", "job"))
-        job.write_text(json.dumps(_job()))
+        job.write_text(json.dumps(new_job()))
         cases = {
             "why -f job": (peak, "why", "-f", str(job), "-o", "json"),
             "plan": (peak, "plan", "-o", "json"),
@@ -164,7 +164,7 @@ def _write_dump(path: Path, nodes: int, seed: int, *, is_night: bool = False) ->
     path.write_text(realistic_cluster.dump(nodes, seed, is_night=is_night))
 
 
-def _job() -> Json:
+def new_job() -> Json:
     """Return a new Job of two pods with one GPU each, for the serving pools."""
     work = Work("Job", "new", "team-0", "serve", 2, 1000, 4096, gpus=1)
     template = realistic_cluster.template(work)

@@ -21,6 +21,7 @@ SECTIONS = {
         "measured_use": "Measured use",
         "ui": "Browser UI",
         "ui_quiet": "Browser UI on a quiet cluster",
+        "what_if": "A what-if in the browser UI",
     },
     "Servers": {
         "footprint": "The chart's containers",

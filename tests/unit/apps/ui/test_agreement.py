@@ -87,3 +87,16 @@ def test_job_of_a_long_list_gets_the_checked_advice_on_request(export, why, long
     assert row["needsCheck"]
     assert checked["advice"] != row["advice"]
     assert builder.explain_job(decoded, "Pod/default/train-3").jobs[0].job == "Pod/default/train-3"
+
+
+def test_an_export_names_its_file_or_goes_to_standard_output(
+    long_list, tmp_path, monkeypatch, capsys
+):
+    monkeypatch.chdir(tmp_path)
+
+    assert run(["ui", str(long_list), "--export", "report.html"]) == 0
+    assert capsys.readouterr() == ("", "Wrote report.html. Open it in a browser.\n")
+
+    assert run(["ui", str(long_list), "--export", "-"]) == 0
+    assert capsys.readouterr().out.startswith("<!doctype html>")
+    assert not (tmp_path / "-").exists()

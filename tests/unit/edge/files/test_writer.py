@@ -29,6 +29,26 @@ def test_write_replaces_the_file_content(tmp_path: Path) -> None:
     assert names(tmp_path) == ["a"]
 
 
+def test_write_replaces_the_target_of_a_link_and_keeps_the_link(tmp_path: Path) -> None:
+    (tmp_path / "target").write_bytes(b"old")
+    (tmp_path / "link").symlink_to("target")
+
+    write(str(tmp_path / "link"), b"new")
+
+    assert (tmp_path / "link").is_symlink()
+    assert (tmp_path / "target").read_bytes() == b"new"
+
+
+def test_write_sends_its_data_through_a_pipe_and_keeps_the_pipe(tmp_path: Path) -> None:
+    path = tmp_path / "pipe"
+    os.mkfifo(path)
+
+    with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as reader:
+        write(str(path), b"data")
+
+        assert (reader.read(), path.is_fifo()) == (b"data", True)
+
+
 def test_parts_are_concatenated(tmp_path: Path) -> None:
     path = tmp_path / "a"
 
