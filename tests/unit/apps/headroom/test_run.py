@@ -198,7 +198,7 @@ def test_request_accepts_short_and_full_resource_names(spec: str, more: int) -> 
     [
         ("gpumm=1", "unknown resource gpumm. Did you mean gpumem?"),
         ("cpu", "expected NAME=AMOUNT, such as cpu=4; got 'cpu'."),
-        ("cpu=many", 'Quantity "many" is malformed'),
+        ("cpu=many", '"many" is not a quantity; use a value such as 500m or 16Gi.'),
         ("cpu=-1", "cpu=-1 must not be negative"),
         ("", "requests no resources"),
         ("type=a10", "requests no resources"),

@@ -43,7 +43,7 @@ def test_write_sends_its_data_through_a_pipe_and_keeps_the_pipe(tmp_path: Path) 
     path = tmp_path / "pipe"
     os.mkfifo(path)
 
-    with open(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as reader:
+    with os.fdopen(os.open(path, os.O_RDONLY | os.O_NONBLOCK), "rb") as reader:
         write(str(path), b"data")
 
         assert (reader.read(), path.is_fifo()) == (b"data", True)

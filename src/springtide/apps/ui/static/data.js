@@ -81,9 +81,10 @@ function unpackDevice(cell, finding) {
     cores: sum(shares, (each) => each.cores),
     slots: sum(shares, (each) => each.slots),
   };
+  const text = [id, type, ...shares.map((each) => each.pod)].join(" ").toLowerCase();
   const total = { memory, cores, slots };
   const state = allocation === "Allocated" ? "Running" : allocation;
-  const device = { id, type, total, used, isUnhealthy, stranded, shares, allocation, state };
+  const device = { id, type, total, used, isUnhealthy, stranded, shares, allocation, state, text };
   return finding ? withFinding(device, finding) : device;
 }
 

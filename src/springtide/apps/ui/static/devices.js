@@ -10,7 +10,6 @@ import { findItem, itemList } from "ui/waste.js";
 import {
   badge,
   gib,
-  isFound,
   link,
   muted,
   number,
@@ -58,7 +57,9 @@ export function devicesView() {
   const metric = view.color === "cores" ? "cores" : "memory";
   // An item that is gone matches no device.
   const item = view.owner && (findItem(usage, view.kind, view.owner, view.on) ?? null);
-  const shown = scene(nodes, metric, searchText(), view.type, showFilter(view.show, bill), item);
+  // The commands print a name with its kind, as in `pod/NAME`.
+  const text = searchText().replace(/^(pod|node)[/ ]/, "");
+  const shown = scene(nodes, metric, text, view.type, showFilter(view.show, bill), item);
   return [
     h(
       "div",
@@ -208,15 +209,11 @@ function podsPanel({ nodes, matches }) {
 
 const scene = memoize((nodes, metric, text, type, filter, item) => {
   const isOfItem = itemFilter(item);
-  const isNamed = ({ id, type, shares }) =>
-    isFound(id, text) ||
-    isFound(type, text) ||
-    shares.some(({ pod }) => isFound(text.includes("/") ? `pod/${pod}` : pod, text));
   const matches = (node, device) =>
     (!type || device.type === type) &&
     (!filter || filter(device)) &&
     isOfItem(node, device) &&
-    (!text || node.name.includes(text) || isNamed(device));
+    (!text || node.name.includes(text) || device.text.includes(text));
   const shown = nodes.filter((node) => node.devices.some((device) => matches(node, device)));
   // The link of a tile or an item leads to a device with its fault, without another click.
   const [node] = filter || item ? shown : [];
