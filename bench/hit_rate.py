@@ -29,6 +29,7 @@ CONDITIONS = {
     "churn": replace(OPTIONS, churn=0.2),
     "large disks": replace(OPTIONS, cached_images=16),
     "pulls in advance": replace(OPTIONS, cached_images=16, pre_pulls_max=8),
+    "moves": replace(OPTIONS, moves_replicas=True),
 }
 SMALLEST_WORKLOAD = "one-gang"
 """At the tiny size, it stands in for every workload that has already run once."""
@@ -102,7 +103,7 @@ def _design() -> Iterator[Figure]:
     ):
         case = Case(workload, settings, conditions, DESIGN_SEEDS)
         pairs[label, kind] = case, case._replace(prefers=False)
-    sums = dict(_simulate([case for pair in pairs.values() for case in pair]))
+    sums = dict(simulate_cases([case for pair in pairs.values() for case in pair]))
     for (label, kind), pair in pairs.items():
         ours, baseline = (sums[case][kind] for case in pair)
         yield _share(f"{label}, ranks return", "returned", "rescheduled", ours, baseline)
@@ -116,7 +117,7 @@ def _design() -> Iterator[Figure]:
 
 
 def _rows(cases: Mapping[str, Case]) -> Iterator[Figure]:
-    for label, (_, sums) in zip(cases, _simulate(list(cases.values())), strict=True):
+    for label, (_, sums) in zip(cases, simulate_cases(list(cases.values())), strict=True):
         yield from _row(label, sums)
 
 
@@ -150,7 +151,7 @@ def _share(
     return Figure(name, 100 * counts[part] / max(counts[whole], 1), "%", note)
 
 
-def _simulate(cases: Sequence[Case]) -> Iterator[tuple[Case, Sums]]:
+def simulate_cases(cases: Sequence[Case]) -> Iterator[tuple[Case, Sums]]:
     """Yield the cases in order, with their sums. Equal cases share their runs."""
     pool = ProcessPoolExecutor(PROCESSES, multiprocessing.get_context("spawn"))
     try:

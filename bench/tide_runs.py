@@ -12,6 +12,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from bench.scattered import SCATTERED, manifests
 from bench.tide_trace import TraceError, read_trace
 from springtide.apps.gang.report import RunTotals
 from springtide.apps.gang.simulation import SimulationOptions, simulate_once
@@ -41,6 +42,8 @@ def run(
     """Return the totals by kind. `workload` is a name, a file of manifests, or a trace's folder."""
     if paths := _files(workload):
         decoded = _read(paths)
+    elif workload in SCATTERED:
+        decoded = decode([InputSource(workload, manifests(workload))], with_preferences=True)
     elif not Path(workload).is_dir():
         raise TraceError(
             f"{workload}: it is no file, no folder, and none of {', '.join(WORKLOADS)}."
@@ -84,6 +87,8 @@ def _figures(totals: Mapping[str, RunTotals]) -> dict[str, float]:
         "returned": training.returned,
         "rescheduled": training.rescheduled,
         "inference_wait_h": round(totals["inference"].time_to_run_seconds / HOUR_S, 2),
+        "moves": totals["inference"].moves,
+        "undone_moves": totals["inference"].undone_moves,
     }
 
 
@@ -95,9 +100,15 @@ def main(argv: Sequence[str] | None = None) -> None:
     parser.add_argument("--seeds", nargs="+", type=int, default=SEEDS)
     parser.add_argument("--settings", nargs="+", choices=SETTINGS, default=["default"])
     parser.add_argument("--checkpoints", action="store_true", help="jobs state their checkpoints")
+    parser.add_argument("--move-replicas", action="store_true")
     flags = parser.parse_args(argv)
     for workload, settings, seed in product(flags.workloads, flags.settings, flags.seeds):
-        options = replace(OPTIONS, seed=seed, states_checkpoints=flags.checkpoints)
+        options = replace(
+            OPTIONS,
+            seed=seed,
+            states_checkpoints=flags.checkpoints,
+            moves_replicas=flags.move_replicas,
+        )
         began_s = time.process_time()
         try:
             totals = run(workload, settings, options)
@@ -108,6 +119,7 @@ def main(argv: Sequence[str] | None = None) -> None:
             "settings": settings,
             "seed": seed,
             "checkpoints": flags.checkpoints,
+            "moves_replicas": flags.move_replicas,
             **_figures(totals),
             "cpu_s": round(time.process_time() - began_s, 1),
         }

@@ -96,6 +96,7 @@ nav:
   - Rules of gang scheduling:
       - reference/gang-scheduling.md
       - reference/gang-topologies.md
+      - reference/replica-moves.md
       - reference/pulls-in-advance.md
       - reference/gang-simulator.md
   - Rules of safe scale-down:

@@ -149,6 +149,8 @@ gang:
   faultRetries: false
   # Nodes that pull images in advance at a time. Above 0, the scheduler may create pods in every namespace.
   prePullLimit: 0
+  # Move replicas of Deployments so that a waiting gang starts. The scheduler may then create pods in every namespace.
+  moveReplicas: false
   # The text of a volcano-scheduler.conf, whose init-params change the defaults. See docs/guides/tune-preemption.md.
   volcanoConfig: ""
   resources:

@@ -38,6 +38,8 @@ MARK_VERSION: Final = "v1"
 REPLICA: Final = "springtide.io/replica"
 """On a pod: its registration as a member of a stateful service."""
 
+SAFE_TO_EVICT: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
+
 TEMPLATE_LABEL: Final = "cluster-autoscaler.kubernetes.io/template-node"
 """Cluster Autoscaler's label for simulated nodes."""
 

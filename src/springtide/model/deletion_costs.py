@@ -7,6 +7,8 @@ from typing import Final
 COST_ANNOTATION: Final = "controller.kubernetes.io/pod-deletion-cost"
 MANAGED_COST_ANNOTATION: Final = "springtide.io/managed-deletion-cost"
 """A copy of the cost that the gang scheduler set. It leaves any other cost alone."""
+LOAD_COST_ANNOTATION: Final = "springtide.io/load-deletion-cost"
+"""`v1/` and a copy of the cost that the sidecar set in light mode."""
 _INTEGER: Final = re.compile(r"-?[0-9]{1,10}")
 
 

@@ -11,6 +11,7 @@ from springtide.model.device import Allocation
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.gang import PodGroup
 from springtide.model.ledger import Holding
+from springtide.model.move import DeploymentState
 from springtide.model.npu import ChipGrant, NpuNode
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -188,7 +189,8 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     not count. `scale_ups` has what an autoscaler did about pending pods, by uid: the time at which it
     first requested a node, or None if its last answer was a refusal.
     If the scheduler `is_behind_volcano`, no eviction frees a claim for the preemptor.
-    `ends_job` tells whether evicting a pod may end its job for good.
+    `ends_job` tells whether evicting a pod may end its job for good. The replicas of `deployments`
+    may be moved. They are by `Job.workload`, and None while they are not known.
     """
 
     config: GangConfig = GangConfig()
@@ -205,6 +207,7 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     is_behind_volcano: bool = False
     ends_job: Callable[[Pod], bool] = _has_no_controller
     kueue: KueuePods = KueuePods()
+    deployments: Mapping[str, DeploymentState] | None = {}
 
 
 class MissReason(StrEnum):

@@ -1,7 +1,10 @@
 """The teams between which the gang scheduler spreads its evictions."""
 
-from collections.abc import Mapping
+from collections.abc import Callable, Container, Mapping, Sequence
 from typing import NamedTuple
+
+from springtide.base.kueue_keys import MANAGED_LABEL
+from springtide.model.pod import Pod
 
 
 class Share(NamedTuple):
@@ -28,8 +31,17 @@ class AdmittedPod(NamedTuple):
     amount: float
 
 
+def _has_no_queue(pods: Sequence[Pod], _placed: Container[str]) -> bool:
+    return not any(MANAGED_LABEL in pod.labels for pod in pods)
+
+
 class KueuePods(NamedTuple):
-    """The pods that Kueue has `admitted`, and the terminating ones that it has `evicted`, by uid."""
+    """The pods that Kueue has `admitted`, and the terminating ones that it has `evicted`, by uid.
+
+    `admits_copies` tells whether Kueue would let copies of some pods start at once, and would evict
+    no job for them that has one of the placed pods.
+    """
 
     admitted: Mapping[str, AdmittedPod] = {}
     evicted: frozenset[str] = frozenset()
+    admits_copies: Callable[[Sequence[Pod], Container[str]], bool] = _has_no_queue

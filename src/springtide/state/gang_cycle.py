@@ -12,8 +12,10 @@ from springtide.engine.gang_scheduler.blockers import find_blockers
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.engine.gang_scheduler.lost_ranks import Loss
+from springtide.engine.gang_scheduler.move_plan import plan_moves
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang_job import Assignment, CycleResult, EvictionReason, GangInput
+from springtide.model.move import NewMove
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_settings import SchedulerSettings
@@ -30,12 +32,13 @@ EARLIER_QUEUES: Final = Queues.KUEUE | Queues.VOLCANO_SCHEDULER
 class Cycle(NamedTuple):
     """A cycle's decisions, and the places that are `reserved` until their victims have left.
 
-    `losses` are those of the running gangs, by job.
+    `losses` are those of the running gangs, by job. The `moves` would each start their own gang.
     """
 
     result: CycleResult
     reserved: tuple[Assignment, ...]
     losses: Mapping[str, Loss]
+    moves: Sequence[NewMove]
 
 
 def split_nominations(decoded: DecodedInput) -> tuple[DecodedInput, dict[str, str]]:
@@ -70,6 +73,10 @@ def next_cycle(
         for assignment in taken:
             session.occupy(assignment.holding, assignment.grant)
 
+    def find_moves(session: Session) -> None:
+        moves.extend(chain(*plan_moves(session, action, session.input.deployments or {})))
+
+    moves: list[NewMove] = []
     action = FairShare(
         preempts=settings.allows(EvictionReason.PREEMPT),
         reclaims=settings.allows(EvictionReason.RECLAIM),
@@ -78,7 +85,7 @@ def next_cycle(
     allowed = action.evicts_for
     action.evicts_for = lambda job: () if job.key in without_victims else allowed(job)
     explain = partial(find_blockers, starvation=action.starvation)
-    scheduler = GangScheduler(policy_for, (occupy_taken, action, explain))
+    scheduler = GangScheduler(policy_for, (occupy_taken, action, explain, find_moves))
     restore_entries(scheduler.history, records)
     if earlier:
         scheduler.history.observe(earlier, now_s)
@@ -91,4 +98,4 @@ def next_cycle(
     gang_input = replace(gang_input, config=config)
     result = scheduler.run_cycle(gang_input, state.tables, state.classifier, now_s=now_s)
     reserved = tuple(chain(*action.reservations.plans.values()))
-    return Cycle(result, reserved, scheduler.history.lost_ranks.losses)
+    return Cycle(result, reserved, scheduler.history.lost_ranks.losses, moves)

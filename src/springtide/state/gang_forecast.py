@@ -7,6 +7,7 @@ from msgspec.structs import replace
 
 from springtide.model.gang import GANG_SCHEDULER, PROMISED_REASONS
 from springtide.model.gang_job import Blocker
+from springtide.model.move import MoveMark
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.state.pod_owners import workload_name
@@ -19,6 +20,7 @@ class PodForecast(msgspec.Struct, frozen=True, kw_only=True):
 
     One that `is_promised` its room would not use a new node. Another evicts after `delay_s`.
     If its running gang has lost it, it gets the next free room `first_until_s`.
+    Its job would start after the `moves`, which the scheduler makes already if it `is_moving`.
     """
 
     node: str = ""
@@ -29,6 +31,8 @@ class PodForecast(msgspec.Struct, frozen=True, kw_only=True):
     delay_s: float = 0
     blocker: Blocker | None = None
     first_until_s: float = 0
+    moves: Sequence[MoveMark] = ()
+    is_moving: bool = False
 
 
 class GangForecast(msgspec.Struct, frozen=True, kw_only=True):
@@ -42,6 +46,7 @@ class GangForecast(msgspec.Struct, frozen=True, kw_only=True):
     evicted_for: Mapping[str, str] = {}
     evictions: Mapping[str, Sequence[StoredEviction]] = {}
     assumption: str = ""
+    moves_replicas: bool = False
     problems: tuple[InputProblem, ...] = ()
 
     def eviction_of(self, pods: Iterable[Pod]) -> StoredEviction | None:

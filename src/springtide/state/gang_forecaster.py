@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.gang import GANG_SCHEDULER, PROMISED_REASONS
 from springtide.model.gang_job import GangInput, Job, WaitReason, split_eviction
+from springtide.model.move import DeploymentState, MoveMark
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_cycle import (
@@ -25,6 +26,7 @@ from springtide.state.pod_owners import workload_name
 from springtide.state.present import present_s
 from springtide.state.queues.admission import apply_queues
 from springtide.state.registry import PlacementPolicies
+from springtide.wire.ascend.keys import MOVE_FLAG
 from springtide.wire.documents import DecodedInput
 
 _ABOUT_ROOM: Final = frozenset(
@@ -41,7 +43,13 @@ def forecast_gangs(decoded: DecodedInput, policies: PlacementPolicies) -> GangFo
     submitted = build_cluster_state(decoded, policies=policies, with_preferences=True)
     state = apply_queues(decoded, submitted, EARLIER_QUEUES).released()
     gang_input = build_gang_input(decoded, state, scheduler_name=GANG_SCHEDULER)
-    gang_input = replace(gang_input, nominations=nominations)
+    # A report may have only the pods, so it takes each Deployment to be as its pods show it.
+    deployments = {
+        job.workload: DeploymentState(generation="", replicas=len(job.tasks))
+        for job in gang_input.jobs
+        if job.tasks and job.workload.startswith("Deployment/")
+    }
+    gang_input = replace(gang_input, nominations=nominations, deployments=deployments)
     settings = read_settings(decoded.config_maps, is_volcano=False)
     # A scheduler that has rejected a job has found no victims, which outweighs assumed settings.
     rejected = set()
@@ -61,6 +69,7 @@ def forecast_gangs(decoded: DecodedInput, policies: PlacementPolicies) -> GangFo
         evicted_for=dict(forecaster.evicted()),
         evictions=evictions_by_workload(decoded),
         assumption=settings.assumption,
+        moves_replicas=settings.flags.get(MOVE_FLAG, False),
         problems=tuple(
             replace(problem, source=decoded.sources.get(problem.object, ""))
             for problem in settings.problems
@@ -80,6 +89,8 @@ class _Forecaster:
         self._waiting = cycle.result.waiting
         self._blockers = cycle.result.blockers
         self._losses = cycle.losses
+        self._moves = cycle.moves
+        self._begun = [mark for job in gang_input.jobs if (mark := MoveMark.of(job.annotations))]
         self._nominated = cycle.result.nominations
         self._held = set(gang_input.nominations.values())
         self._promised = {pod.uid for pod in promised}
@@ -102,6 +113,9 @@ class _Forecaster:
     def of_job(self, job: Job) -> Iterator[tuple[str, PodForecast]]:
         """Yield the forecast for each pending pod that has one, with its UID."""
         victims, waiting = self._victims(job), self._waiting.get(job.key)
+        name = job.workload.partition("/")[2]  # An anonymized mark has lost the kind.
+        begun = [mark for mark in self._begun if mark.gang.partition("/")[2] == name]
+        moves = begun or [move.mark for move in self._moves if move.gang_key == job.key]
         for pod in (task.pod for task in job.pending):
             node = self._assigned.get(pod.uid, "")
             # A cycle without the scheduler's memory may place a pod that it keeps waiting.
@@ -122,6 +136,8 @@ class _Forecaster:
                     is_promised=is_promised,
                     blocker=self._blockers.get(job.key),
                     first_until_s=loss.until_s if loss else 0,
+                    moves=moves,
+                    is_moving=bool(begun),
                 )
                 yield pod.uid, forecast
 

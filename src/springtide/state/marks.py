@@ -19,8 +19,10 @@ from springtide.engine.scaledown.backoff import BACKOFF_ANNOTATION
 from springtide.engine.scaledown.drainability import HANDOVER_TAINT
 from springtide.model.deletion_costs import COST_ANNOTATION, MANAGED_COST_ANNOTATION, cost_patch
 from springtide.model.device_profile import MISMATCH_TAINT
+from springtide.model.move import MOVE_ANNOTATION
 from springtide.model.node_protection import PROTECTIONS, without_protection
 from springtide.model.placement_hint import HINT_ANNOTATION
+from springtide.model.workload import HASH_LABEL
 from springtide.vendors.nvidia.avoided_cards import annotations_for
 from springtide.vendors.nvidia.request import AVOID_TYPES
 from springtide.wire.k8s.eviction_terms import SUSPENDED_RESOURCES
@@ -138,6 +140,7 @@ MARKS: Final = (
         _GANG, tuple(api.kind for api in SUSPENDED_RESOURCES), "label", keys.SUSPENDED_LABEL,
         "marks a job that stays suspended",
     ),
+    Mark(_GANG, _POD, "annotation", MOVE_ANNOTATION, "marks an extra pod of a Deployment, which blocks drains"),
     Mark(_GANG, _POD, "annotation", GANG_MARK),
     Mark(_GANG, _POD, "annotation", FIRST_BIND_ANNOTATION),
     Mark(_GANG, _POD, "annotation", BOUND_MINIMUM_ANNOTATION),
@@ -184,6 +187,7 @@ LASTING_KEYS: Final = (
         "huawei.com/scheduler.softShareDev.* ascend.kubectl.kubernetes.io/*-configuration",
         "They record a pod's rank and chips, for MindCluster's device plugin and operator.",
     ),
+    LastingKeys(_GANG, "Pod", HASH_LABEL, "It joins a moved replica to its ReplicaSet."),
     LastingKeys(
         _GANG,
         "PersistentVolumeClaim",

@@ -35,6 +35,16 @@ class WaitingJob(msgspec.Struct, frozen=True, kw_only=True):
     message: str
 
 
+class MoveStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """A `replica` whose `successor` goes to the `node`, so that the `gang` starts."""
+
+    replica: str
+    successor: str
+    node: str
+    gang: str
+    step: str
+
+
 class GangStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """The state of the leader. The counts begin when its process starts."""
 
@@ -46,6 +56,7 @@ class GangStatus(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     misses: dict[str, int] = {}
     hit_rate: float | None = None
     evictions: dict[str, int] = {}
+    moves: tuple[MoveStatus, ...] = ()
     problems: tuple[str, ...] = ()
 
 

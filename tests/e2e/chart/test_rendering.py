@@ -161,6 +161,21 @@ def test_the_gang_scheduler_may_create_pods_only_to_pull_images():
     assert rule not in render()["ClusterRole", "gang"]["rules"]
 
 
+def test_the_gang_scheduler_gets_the_rights_for_moves_only_with_the_setting():
+    without, objects = render(), render("--set=gang.moveReplicas=true")
+    before, after = (item["ClusterRole", "gang"]["rules"] for item in (without, objects))
+
+    assert {rule["resources"][0]: rule["verbs"] for rule in after if rule not in before} == {
+        "pods": ["create"],
+        "deployments": ["list", "watch"],
+        "replicasets": ["get"],
+        "horizontalpodautoscalers": ["list", "watch"],
+    }
+    for item, is_on in ((without, False), (objects, True)):
+        assert ("--move-replicas" in pod_spec(item, "gang")["containers"][0]["args"]) is is_on
+        assert item["ConfigMap", "gang"]["data"]["move-replicas"] == str(is_on).lower()
+
+
 def test_a_disabled_component_leaves_no_object_or_alert():
     objects = render("--set=gang.enabled=false,monitoring.dashboard=false", "--no-hooks")
 

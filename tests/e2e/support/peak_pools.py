@@ -39,7 +39,8 @@ _GROUPS = {
 class PeakBed:
     """The scheduler reaches the API server through `proxy`."""
 
-    def __init__(self, plane, kubelets, proxy):
+    def __init__(self, plane, kubelets, proxy, *, moves_replicas):
+        self.moves_replicas = moves_replicas
         self.plane, self.kubelets, self.proxy = plane, kubelets, proxy
         self._port, self._numbers = free_port(), count()
         self._kubeconfig = kubeconfig(
@@ -52,6 +53,7 @@ class PeakBed:
 
     def start(self):
         flags = [f"--address=127.0.0.1:{self._port}", f"--kubeconfig={self._kubeconfig}"]
+        flags.append(f"--move-replicas={str(self.moves_replicas).lower()}")
         command = [sys.executable, "-m", "springtide", "gang", "run", "--leader-elect=false"]
         self.plane.processes.start("gang", [*command, *flags])
         self.plane.processes.wait_until(self._leads, "leading", name="gang", timeout_s=90)
@@ -88,13 +90,15 @@ class PeakBed:
 
 
 @contextmanager
-def peak_bed(plane, folder, *, stop_s=1):
+def peak_bed(plane, folder, *, stop_s=1, moves_replicas=False):
     for item in yaml.safe_load_all((EXAMPLE / "preempt.yaml").read_text()):
         plane.create("/apis/scheduling.k8s.io/v1/priorityclasses", item)
     plane.create("/api/v1/namespaces", {"metadata": {"name": "volcano-system"}})
-    grant(plane, chart_permissions(folder))
+    grant(
+        plane, chart_permissions(folder, f"--set=gang.moveReplicas={str(moves_replicas).lower()}")
+    )
     with stopping_kubelets(plane, stop_s) as kubelets, intercepting_proxy(plane) as proxy:
-        yield PeakBed(plane, kubelets, proxy)
+        yield PeakBed(plane, kubelets, proxy, moves_replicas=moves_replicas)
 
 
 def pool_node(name, pool):

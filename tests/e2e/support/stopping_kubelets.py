@@ -18,11 +18,12 @@ _REMOVAL_S = 0.5
 class StoppingKubelets:
     """Runs every bound pod. `pods` are by uid. A pod's annotations say how it reacts to SIGTERM.
 
-    A pod without them takes `stop_s` to exit.
+    A pod without them takes `stop_s` to exit. While its namespace is `loading`, a new pod is not ready.
     """
 
     def __init__(self, plane, stop_s):
         self.pods = {}
+        self.loading = set()
         self._plane = plane
         self._stop_s = stop_s
         self._begun = set()
@@ -33,19 +34,7 @@ class StoppingKubelets:
             state = {"terminated": {"exitCode": code, "finishedAt": _now()}}
             self._report(pod, "Failed" if code else "Succeeded", state)
 
-    def watch(self, is_over):
-        version = "0"
-        while not is_over.is_set():
-            url = (
-                f"{self._plane.url}/api/v1/pods?watch=1&timeoutSeconds=2&resourceVersion={version}"
-            )
-            request = urllib.request.Request(url, headers={"Authorization": "Bearer admin-token"})
-            with urllib.request.urlopen(request, context=self._plane.trust) as lines:
-                for event in map(json.loads, lines):
-                    version = event["object"]["metadata"]["resourceVersion"]
-                    self._apply(event["type"], event["object"])
-
-    def _apply(self, change, pod):
+    def apply(self, change, pod):
         uid = pod["metadata"]["uid"]
         if change == "DELETED":
             del self.pods[uid]
@@ -59,7 +48,13 @@ class StoppingKubelets:
     def _start(self, pod):
         address = {"podIP": "10.1.0.1", "podIPs": [{"ip": "10.1.0.1"}]}
         now = _now()
-        self._report(pod, "Running", {"running": {"startedAt": now}}, startTime=now, **address)
+        state = {"running": {"startedAt": now}}
+        if pod["metadata"]["namespace"] in self.loading:
+            self._report(pod, "Running", state, is_loading=True, startTime=now, **address)
+        while pod["metadata"]["namespace"] in self.loading:
+            time.sleep(0.1)
+        if "deletionTimestamp" not in self.pods.get(pod["metadata"]["uid"], pod)["metadata"]:
+            self._report(pod, "Running", state, startTime=now, **address)
 
     def _stop(self, pod):
         metadata = pod["metadata"]
@@ -73,12 +68,14 @@ class StoppingKubelets:
         with suppress(OSError):
             self._plane.request("DELETE", pod_path(pod), options)
 
-    def _report(self, pod, phase, state, **status):
-        is_ready = phase == "Running"
+    def _report(self, pod, phase, state, *, is_loading=False, **status):
+        is_ready = phase == "Running" and not is_loading
         shared = {"imageID": "", "ready": is_ready, "restartCount": 0, "state": state}
         status |= {
             "phase": phase,
-            "conditions": [{"type": "Ready", "status": str(is_ready)}],
+            "conditions": [
+                {"type": "Ready", "status": str(is_ready), "lastTransitionTime": _now()}
+            ],
             "containerStatuses": [
                 {"name": item["name"], "image": item["image"], **shared}
                 for item in pod["spec"]["containers"]
@@ -100,12 +97,30 @@ def pod_path(pod):
 
 
 @contextmanager
-def stopping_kubelets(plane, stop_s):
-    kubelets, is_over = StoppingKubelets(plane, stop_s), threading.Event()
-    thread = threading.Thread(target=kubelets.watch, args=(is_over,))
+def watching(plane, path, receive):
+    """Pass the type and the object of each change in a collection to `receive`, in a thread."""
+
+    def watch():
+        version = "0"
+        while not is_over.is_set():
+            url = f"{plane.url}{path}?watch=1&timeoutSeconds=2&resourceVersion={version}"
+            request = urllib.request.Request(url, headers={"Authorization": "Bearer admin-token"})
+            with urllib.request.urlopen(request, context=plane.trust) as lines:
+                for event in map(json.loads, lines):
+                    version = event["object"]["metadata"]["resourceVersion"]
+                    receive(event["type"], event["object"])
+
+    is_over, thread = threading.Event(), threading.Thread(target=watch)
     thread.start()
     try:
-        yield kubelets
+        yield
     finally:
         is_over.set()
         thread.join()
+
+
+@contextmanager
+def stopping_kubelets(plane, stop_s):
+    kubelets = StoppingKubelets(plane, stop_s)
+    with watching(plane, "/api/v1/pods", kubelets.apply):
+        yield kubelets

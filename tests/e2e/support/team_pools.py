@@ -32,7 +32,7 @@ _OWN_NAMES = re.compile(r"(?<= )(gpu|serving|team-a|team-b)\b")
 
 
 @contextmanager
-def team_bed(programs, folder):
+def team_bed(programs, folder, **options):
     """Yield a `PeakBed` whose scheduler runs, beside a Kueue that has the guide's settings."""
     (settings,) = re.findall(r"```yaml\n(.*?)```", GUIDE.read_text("utf-8"), re.DOTALL)
     with control_plane(programs, folder, OPTIONS) as plane:
@@ -41,7 +41,7 @@ def team_bed(programs, folder):
         start_operator(plane, "jobset")
         start_kueue(plane, is_lean=True, **_INSTALLED, **yaml.safe_load(settings))
         plane.start("kube-controller-manager")
-        with peak_bed(plane, folder, stop_s=STOP_S) as bed:
+        with peak_bed(plane, folder, stop_s=STOP_S, **options) as bed:
             bed.start()
             yield bed
 

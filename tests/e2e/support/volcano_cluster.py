@@ -195,9 +195,9 @@ class VolcanoCluster(NpuCluster):
         return chart_permissions(self.folder)
 
 
-def chart_permissions(folder):
+def chart_permissions(folder, *settings):
     values = "--set=image.repository=x,gang.enabled=true,gang.enqueue=true,gang.faultRetries=true"
     options = "--namespace=kube-system", "--show-only=templates/gang/rbac.yaml", values
     path = folder / "rbac.yaml"
-    path.write_text(helm("template", "springtide", CHART, *options).stdout)
+    path.write_text(helm("template", "springtide", CHART, *options, *settings).stdout)
     return path

@@ -5,8 +5,8 @@ from itertools import pairwise
 import pytest
 
 from springtide.apps.autoscaler.settings import DrainOptions
+from springtide.base.annotations import SAFE_TO_EVICT
 from springtide.edge.providers.port import ProviderError
-from springtide.engine.scaledown.drainability import SAFE_TO_EVICT
 from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.model.provider import InstanceState
 from tests.support.builders.gpu_clusters import hami_node, plain_node

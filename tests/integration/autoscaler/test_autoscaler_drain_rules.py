@@ -3,8 +3,8 @@
 import pytest
 
 from springtide.apps.autoscaler.settings import DrainOptions
+from springtide.base.annotations import SAFE_TO_EVICT
 from springtide.cli.autoscaler.status import _render
-from springtide.engine.scaledown.drainability import SAFE_TO_EVICT
 from springtide.engine.scaledown.inputs import Manager, ScaleDownOptions
 from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.wire.k8s.api_resources import JOBS

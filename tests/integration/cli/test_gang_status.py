@@ -65,6 +65,13 @@ def test_the_table_fits_80_columns_and_marks_an_assumed_loss(status):
     ]
 
 
+def test_a_move_is_shown_with_its_gang_and_its_step(status):
+    move = {"replica": "ml/chat-1", "successor": "chat-2", "node": "b", "gang": "Job/ml/train"}
+    data = {"status": json.dumps({"time": ago(0), "moves": [move | {"step": "Loading"}]})}
+
+    assert "Moving ml/chat-1 to b for Job/ml/train: Loading chat-2." in status(data).splitlines()
+
+
 def test_long_and_hostile_names_stay_text_within_the_width(status):
     text = status(stored(entry(workload=f"JobSet/team-a/{'x' * 40}", evictedFor="\x1b[2Jchat")))
 

@@ -27,5 +27,6 @@ def note_keys(server, target, *patches):
 
 def note_own_pod(server, metadata):
     name, labels = metadata["name"], metadata.get("labels", {})
-    if server and not any(own.include(name, labels) for own in CREATED_PODS):
+    is_marked = any(is_listed(server, "Pod", key) for key in metadata.get("annotations", ()))
+    if server and not is_marked and not any(own.include(name, labels) for own in CREATED_PODS):
         UNLISTED.add((server, "Pod", name))

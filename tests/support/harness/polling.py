@@ -9,7 +9,7 @@ POLL_S: Final = 0.1
 
 
 def eventually[T](
-    poll: Callable[[], T], condition: Callable[[T], bool], *, timeout_s: float = TIMEOUT_S
+    poll: Callable[[], T], condition: Callable[[T], bool] = bool, *, timeout_s: float = TIMEOUT_S
 ) -> T:
     """Poll until the value satisfies the condition and return it, or fail at the timeout."""
     end_s = time.monotonic() + timeout_s
@@ -19,7 +19,9 @@ def eventually[T](
     return value
 
 
-def consistently[T](poll: Callable[[], T], condition: Callable[[T], bool], *, for_s: float) -> T:
+def consistently[T](
+    poll: Callable[[], T], condition: Callable[[T], bool] = bool, *, for_s: float
+) -> T:
     """Assert that the condition holds for `for_s` seconds, and return the last value."""
     end_s = time.monotonic() + for_s
     while True:

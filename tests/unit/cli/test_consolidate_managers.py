@@ -2,7 +2,7 @@
 
 import pytest
 
-from springtide.engine.scaledown.drainability import SAFE_TO_EVICT
+from springtide.base.annotations import SAFE_TO_EVICT
 from springtide.model.node_protection import DO_NOT_DISRUPT, SCALE_DOWN_DISABLED
 from tests.support.builders.gpu_clusters import GPU, node_groups, plain_node
 from tests.support.builders.manifests import api_object

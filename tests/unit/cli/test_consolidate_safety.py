@@ -2,8 +2,8 @@
 
 import pytest
 
+from springtide.base.annotations import SAFE_TO_EVICT
 from springtide.base.timestamps import parse_timestamp
-from springtide.engine.scaledown.drainability import SAFE_TO_EVICT
 from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.wire.snapshot_marker import time_object
 from tests.support.builders.gpu_clusters import (

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
+from springtide.base.annotations import SAFE_TO_EVICT
 from springtide.cli.main import run
-from springtide.engine.scaledown.drainability import SAFE_TO_EVICT
 from springtide.model.node_protection import DO_NOT_DISRUPT, SCALE_DOWN_DISABLED
 from tests.support.builders import dra_manifests, queued_jobs
 from tests.support.builders.gpu_clusters import (

@@ -24,11 +24,14 @@ from springtide.edge.cluster import (
 )
 from springtide.edge.kube import KubeCluster
 from springtide.model.gang import VOLCANO_SCHEDULER
+from springtide.model.move import MOVE_ANNOTATION, MoveMark
+from springtide.model.workload import HASH_LABEL
 from springtide.state.marks import CREATED_PODS, MARKS, Mark, Server, removal
 from springtide.state.shared_taints import ScaledNodes
 from springtide.wire.k8s.api_resources import ApiResource
 from springtide.wire.k8s.eviction_terms import FIELD_MANAGER, SUSPENDED_RESOURCES
 from springtide.wire.k8s.job_tracking import with_tracking
+from springtide.wire.k8s.successors import FIRST_TO_GO
 from springtide.wire.pools.spec import Schema
 from springtide.wire.providers.metadata import LiveObject
 
@@ -56,6 +59,7 @@ class _Spec(Schema, frozen=True):
 
 
 class _Status(Schema, frozen=True):
+    conditions: list[dict[str, Any]] | None = None
     nominated_node_name: str = ""
 
 
@@ -150,6 +154,11 @@ class MarkRemover(msgspec.Struct, kw_only=True):
             await self.cluster.delete(ref, grace_s=0)
             self.report(f"Deleted {ref}.")
             return
+        move = MoveMark.of(meta.annotations)
+        is_extra = HASH_LABEL not in meta.labels and not meta.deletion_timestamp
+        if move and is_extra and self._is_gone(Server.GANG, spec.scheduler_name):
+            await self._undo(move, replace(ref, version=meta.resource_version), item.status)
+            return
         marks = [
             mark
             for mark in MARKS
@@ -169,6 +178,17 @@ class MarkRemover(msgspec.Struct, kw_only=True):
         if is_nominee and self._is_gone(Server.GANG, spec.scheduler_name) and self._is_standalone:
             await self.cluster.patch_status(ref, {"nominatedNodeName": None})
             self.report(f"Cleaned {ref}: nominatedNodeName.")
+
+    async def _undo(self, move: MoveMark, successor: ObjectRef, status: _Status) -> None:
+        """End a move as the scheduler would: a successor that serves is left to its ReplicaSet."""
+        if any((c["type"], c["status"]) == ("Ready", "True") for c in status.conditions or ()):
+            annotations = {**FIRST_TO_GO, MOVE_ANNOTATION: None}
+            await self.cluster.patch(
+                successor, MetadataPatch(annotations, {HASH_LABEL: move.revision})
+            )
+        else:
+            await self.cluster.delete(successor)
+        self.report(f"Undid the move of {move.replica} to {successor}.")
 
     def _is_gone(self, server: Server, scheduler: str) -> bool:
         """A gang scheduler of another name may still run."""

@@ -71,6 +71,7 @@ class RunTotals(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     `pre_pulls` are the images that were pulled in advance. That cannot help the
     `cold_starts_without_wait`, whose pods found room at once and had to pull.
     `work_seconds` sums the time that pods ran, including the work that evictions then lost.
+    `moves` are the replicas that `--move-replicas` moved, and `undone_moves` those that it began to move.
 
     The remaining fields count training jobs only. `gangs_evicted` are the evictions that stopped a
     job, and `most_evictions` those of the job that had the most. They lost the
@@ -102,6 +103,8 @@ class RunTotals(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     gang_restarts: int = 0
     warm_gang_restarts: int = 0
     longest_wait_seconds: int = 0
+    moves: int = 0
+    undone_moves: int = 0
 
 
 class RunComparison(msgspec.Struct, frozen=True, kw_only=True):

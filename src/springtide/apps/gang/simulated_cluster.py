@@ -15,6 +15,7 @@ from springtide.apps.gang.claims import SimulatedClaims
 from springtide.apps.gang.cycle_timer import CycleTimer
 from springtide.apps.gang.demand import devices_by_node
 from springtide.apps.gang.images import ImageCaches
+from springtide.apps.gang.moves import Successors
 from springtide.apps.gang.report import RunTotals
 from springtide.apps.gang.tally import totals_of
 from springtide.apps.gang.tenants import ServiceTenant, Tenant, WorkloadTenant
@@ -24,6 +25,7 @@ from springtide.edge.machine import MachineClock
 from springtide.engine.gang_scheduler.cycle import GangScheduler
 from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.engine.gang_scheduler.lookahead import Lookahead
+from springtide.engine.gang_scheduler.moves import Mover
 from springtide.model.deletion_costs import cost_patch
 from springtide.model.gang_job import Assignment, CycleResult, GangConfig, GangInput, Job
 from springtide.model.pod import Pod
@@ -69,7 +71,9 @@ class SimulatedCluster:
         self._claims = SimulatedClaims(objects.device_objects)
         self._inputs = GangInputBuilder()
         self._lookahead = Lookahead()
-        self._scheduler = GangScheduler(policy_for, (FairShare(), self._lookahead))
+        self._successors = next((item for item in tenants if isinstance(item, Successors)), None)
+        self._mover = Mover(fair_share := FairShare(), interval_s=0)
+        self._scheduler = GangScheduler(policy_for, (fair_share, self._mover, self._lookahead))
         self._devices = devices_by_node(images.nodes.values(), objects.device_objects)
         self._timer = CycleTimer(config)
         self._now_s = START_S
@@ -129,7 +133,7 @@ class SimulatedCluster:
         """Return whether there is anything to place, or to prepare for."""
         if self._config.pre_pulls_max or any(t.controller.missing for t in self._tenants):
             return True
-        return not all(pod.node_name for pod in self._pods())
+        return not (self._mover.is_idle and all(pod.node_name for pod in self._pods()))
 
     def _fill(self) -> None:
         """Place the pods that fit at the start. They count as running already."""
@@ -146,6 +150,8 @@ class SimulatedCluster:
         cache = self._update_cache()
         with cache.open(clock=MachineClock(), groups=()) as state:
             gang_input = self._inputs.build(cache.input(), state, config=self._config)
+            if self._successors:
+                gang_input = replace(gang_input, deployments=self._successors.deployments)
             result = self._scheduler.run_cycle(
                 gang_input, state.tables, state.classifier, now_s=now_s
             )
@@ -164,6 +170,8 @@ class SimulatedCluster:
         for tenant in self._tenants:
             if keys := evicted & tenant.controller.pods.keys():
                 tenant.evict(sorted(keys), now_s)
+        if self._successors and self._successors.carry_out(self._mover, now_s):
+            self._timer.due_s = now_s + 1
         self._write_deletion_costs()
         return result
 

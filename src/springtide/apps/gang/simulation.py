@@ -11,6 +11,7 @@ from msgspec.structs import replace
 from springtide.apps.gang.controllers import ControllerRules, PodController, rules_of
 from springtide.apps.gang.demand import background_demand
 from springtide.apps.gang.images import GC_LOW, ImageCaches
+from springtide.apps.gang.moves import Successors
 from springtide.apps.gang.report import (
     NEVER_STARTED,
     GangSimulationReport,
@@ -86,6 +87,7 @@ class SimulationOptions(msgspec.Struct, frozen=True, kw_only=True):
     variation: float = 0.2
     job_s: float = 48 * HOUR_S
     pre_pulls_max: int = 0
+    moves_replicas: bool = False
     pull_bytes_per_s: int | None = None
     return_hold_s: float | None = None
     states_checkpoints: bool = False
@@ -175,12 +177,15 @@ class _Scenario:
         simulated = {task.pod.uid for job in self.jobs for task in job.tasks}
         leaving = [pod for pod in decoded.pods if pod.uid in simulated or pod.is_terminating]
         devices = without_pods(decoded, leaving).device_objects
+        tenants = list(self._tenants())
+        if prefers and self._options.moves_replicas:
+            tenants.append(Successors(PodController(ControllerRules(), SeededRng(0)), tenants))
         return SimulatedCluster(
             replace(
                 decoded, nodes=(), pods=(), manifests=(), pod_groups=kept, device_objects=devices
             ),
             replace(self._config, prefer_previous_node=prefers),
-            list(self._tenants()),
+            tenants,
             ImageCaches(decoded.nodes, self._disks, self._sizes, self._bytes_per_s),
             on_restart=on_restart,
         )

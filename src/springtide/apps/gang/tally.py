@@ -64,5 +64,7 @@ def totals_of(tallies: Sequence[Tally]) -> RunTotals:
         most_evictions=max((tally.most_evictions for tally in tallies), default=0),
         gang_restarts=counts["gang_restarts"],
         warm_gang_restarts=counts["warm_gang_restarts"],
+        moves=counts["moves"],
+        undone_moves=counts["undone_moves"],
         longest_wait_seconds=max((tally.longest_wait_s for tally in tallies), default=0),
     )

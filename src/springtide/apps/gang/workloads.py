@@ -153,6 +153,7 @@ def unbound(pod: Pod) -> Pod:
         created=pod.created or format_timestamp(START_S),
         started="",
         bound="",
+        ready="",
         made_claims=(),
         annotations=annotations,
     )

@@ -26,6 +26,7 @@ class GangSettings(msgspec.Struct, frozen=True, kw_only=True):
     preempts: bool = True
     reclaims: bool = True
     enqueues: bool = False
+    moves_replicas: bool = False
 
 
 class GangContext(msgspec.Struct, frozen=True, kw_only=True):

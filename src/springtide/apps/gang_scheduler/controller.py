@@ -15,10 +15,12 @@ from typing import Final, Never
 from springtide.apps.gang_scheduler.absent_workloads import AbsentWorkloads
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.apps.gang_scheduler.deletion_costs import CostWriter
+from springtide.apps.gang_scheduler.deployment_watch import DeploymentWatch
 from springtide.apps.gang_scheduler.eviction_log import OPEN_S_MAX, EvictionLog
 from springtide.apps.gang_scheduler.evictor import Evictor
 from springtide.apps.gang_scheduler.fault_store import FaultStore
 from springtide.apps.gang_scheduler.job_tracking import spared_pods
+from springtide.apps.gang_scheduler.move_writer import MoveWriter
 from springtide.apps.gang_scheduler.owners import group_or_pod, users_object
 from springtide.apps.gang_scheduler.planner import Decisions, GangPlanner, PlannedBind
 from springtide.apps.gang_scheduler.pre_pulls import PrePuller
@@ -62,6 +64,8 @@ class GangController(ABC):
         self._store = StateStore(context, self.planner.scheduler.history, self._log)
         self._absent = AbsentWorkloads(context, self.planner.scheduler.history)
         self._events = ScaleUpEvents(context)
+        self._deployments = DeploymentWatch()
+        self._moves = MoveWriter(context, self.record)
         self._faults = FaultStore(context, self.planner.scheduler.history)
         self._recorder = EventRecorder(
             context.cluster, context.wall_clock, component=context.settings.scheduler_name
@@ -109,6 +113,8 @@ class GangController(ABC):
         await self._store.restore_cache()
         await self._faults.restore()
         async with self._group:
+            if context.settings.moves_replicas:
+                self._deployments.start(context.cluster, self._group)
             await self._events.start(self._group)
             while True:
                 spent_s = PERIOD_S
@@ -235,7 +241,8 @@ class GangController(ABC):
             context.metrics.time_to_run.labels(kind).observe(seconds)
         # 4. Plan in a thread, so that the lease, the probes and running writes go on.
         unconfirmed = list(self.unconfirmed.values())
-        plan = partial(self.planner.plan, unconfirmed, self._events.scale_ups(), now_s)
+        scale_ups, deployments = self._events.scale_ups(), self._deployments.deployments()
+        plan = partial(self.planner.plan, unconfirmed, scale_ups, deployments, now_s)
         thread = asyncio.ensure_future(context.offload(plan))
         try:
             self.decisions = await asyncio.shield(thread)
@@ -278,12 +285,14 @@ class GangController(ABC):
             self.start("deletion_cost", name, work)
         for key, write in self._puller.writes(self.decisions):
             self.start("pre_pull", key, write)
+        for uid, write in self._moves.writes(self.decisions):
+            self.start("move", uid, write)
 
     def _publish(self) -> None:
         if not self._log.is_restored:
             self.start("restore_evictions", "", self._log.restore)
         self._log.close_older(OPEN_S_MAX)
-        problems = (*self._events.problems, *self._costs.problems)
+        problems = (*self._events.problems, *self._costs.problems, *self._deployments.problems)
         for key in self._store.changes(self.decisions, problems):
             self.start("config_map", key, partial(self._store.write, key))
         if self._faults.is_outdated:

@@ -60,12 +60,15 @@ _STORED_POD: Final = TypedResource(PODS, msgspec.json.Decoder(_StoredPod).decode
 def outdated_costs(decisions: Decisions) -> list[tuple[Pod, int | None]]:
     """Return the pods whose cost is not the desired one, with that cost."""
     costs = decisions.deletion_costs
+    # A move sets the cost of one of its two pods, which must last until the ReplicaSet has read it.
+    moving = {pod.uid for move in decisions.moves for pod in (move.replica, move.successor) if pod}
     return [
         (pod, costs.get(pod.uid))
         for job in decisions.jobs.values()
         for task in job.running
         if ((pod := task.pod).uid in costs or MANAGED_COST_ANNOTATION in pod.annotations)
         and cost_patch(pod.annotations, costs.get(pod.uid))
+        and pod.uid not in moving
     ]
 
 

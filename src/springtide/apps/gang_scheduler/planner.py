@@ -18,6 +18,7 @@ from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.engine.gang_scheduler.faults import is_restarted_in_place
 from springtide.engine.gang_scheduler.likely_nodes import Pull
 from springtide.engine.gang_scheduler.lookahead import Lookahead
+from springtide.engine.gang_scheduler.moves import Mover
 from springtide.engine.gang_scheduler.partial_gangs import (
     FIRST_BIND_ANNOTATION,
     PartialGangs,
@@ -39,6 +40,7 @@ from springtide.model.gang_job import (
     WaitReason,
     after_eviction,
 )
+from springtide.model.move import DeploymentState, Move, NewMove
 from springtide.model.npu import NpuNode
 from springtide.model.pod import Pod
 from springtide.policies.gang.registry import policy_for
@@ -87,6 +89,8 @@ class Decisions(msgspec.Struct, frozen=True, kw_only=True):
     refused_pulls: Mapping[str, str] = {}
     absent: Mapping[str, Waiting] = {}
     untracked: Sequence[Pod] = ()
+    moves: Sequence[Move] = ()
+    new_moves: Sequence[NewMove] = ()
 
 
 class GangPlanner:
@@ -108,13 +112,15 @@ class GangPlanner:
         self.pod_group_wait = PodGroupWait(settings.config.pod_group_s)
         self.fair_share = FairShare(preempts=settings.preempts, reclaims=settings.reclaims)
         self.lookahead = Lookahead()
-        actions = (self._hold_unconfirmed, self._partial_gangs, self.fair_share, self.lookahead)
-        self.scheduler = GangScheduler(policy_for, actions)
+        self._mover = Mover(self.fair_share)
+        actions = (self._partial_gangs, self.fair_share, self._mover, self.lookahead)
+        self.scheduler = GangScheduler(policy_for, (self._hold_unconfirmed, *actions))
 
     def plan(
         self,
         unconfirmed: Sequence[PlannedBind],
         scale_ups: Mapping[str, float | None],
+        deployments: Mapping[str, DeploymentState] | None,
         now_s: float,
     ) -> Decisions:
         """Run a cycle. `unconfirmed` binds keep their chips, although their pods look pending."""
@@ -140,6 +146,7 @@ class GangPlanner:
                 jobs=tuple(planned.values()),
                 scale_ups=scale_ups,
                 ends_job=self._owners.ends_job,
+                deployments=deployments,
             )
             # Behind Volcano, the nominations are Volcano's.
             if self._is_first and self._context.informers.gang_scheduler:
@@ -174,14 +181,16 @@ class GangPlanner:
                 for bind in self._binds(gang_input, jobs[key], assignments, has_images)
             },
             reserved={a.task.pod.uid: a.node for plan in plans for a in plan},
-            accounts=self.fair_share.accounts,
+            accounts=self.fair_share.shares.accounts[1:],
             problems=(
                 *self._contests,
+                *self._mover.problems(now_s),
                 *self._context.informers.kueue_problems(),
                 *(f"{e.object}: {e.field}: {e.message}" for e in gang_input.problems),
             ),
             is_idle=not (is_busy or unconfirmed or absent or untracked)
-            and self._partial_gangs.is_idle,
+            and self._partial_gangs.is_idle
+            and self._mover.is_idle,
             outdated_marks=self._partial_gangs.outdated,
             npu_nodes=gang_input.npu_nodes,
             deletion_costs=self.lookahead.deletion_costs,
@@ -189,6 +198,8 @@ class GangPlanner:
             refused_pulls=self.lookahead.refused,
             absent=absent,
             untracked=untracked,
+            moves=self._mover.moves,
+            new_moves=self._mover.new,
         )
 
     @property

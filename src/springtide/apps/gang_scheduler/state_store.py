@@ -19,6 +19,7 @@ from springtide.edge.cluster import CONFIG_MAP, CONFIG_MAPS, ClusterError, NotFo
 from springtide.engine.gang_scheduler.history import History
 from springtide.model.config_map import ConfigMap
 from springtide.model.gang_job import Job, WaitReason, split_eviction
+from springtide.model.move import Move
 from springtide.state.gang_policies.stored_records import restore_entries, stored_entries
 from springtide.wire.gang_evictions import RECENT_KEY
 from springtide.wire.gang_records import EVICTED_KEY, CacheEntry, encode_cache, encode_published
@@ -27,6 +28,7 @@ from springtide.wire.gang_state import (
     STATUS_KEY,
     WAITING_JOBS_MAX,
     GangStatus,
+    MoveStatus,
     QueueStatus,
     WaitingJob,
     config_map_name,
@@ -175,6 +177,7 @@ class StateStore:
             misses=dict(metrics.misses),
             hit_rate=metrics.hit_rate,
             evictions=dict(metrics.evictions),
+            moves=tuple(map(_move_status, decisions.moves[:_PROBLEMS_MAX])),
             problems=tuple(problem[:MESSAGE_CHARS_MAX] for problem in problems),
         )
 
@@ -205,6 +208,16 @@ class StateStore:
             metrics.fair_share.labels(queue.name, queue.resource).set(queue.fair_share)
         for problem in set(status.problems).difference(self._status.problems):
             self._context.log("invalid_input", level="warning", message=problem)
+
+
+def _move_status(move: Move) -> MoveStatus:
+    return MoveStatus(
+        replica=f"{move.successor.namespace}/{move.mark.replica}",
+        successor=move.successor.name,
+        node=move.mark.node,
+        gang=move.mark.gang,
+        step=move.step,
+    )
 
 
 def _victims(decisions: Decisions) -> set[str]:

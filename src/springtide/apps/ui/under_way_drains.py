@@ -10,8 +10,8 @@ import msgspec
 from springtide.base.annotations import REPLICA
 from springtide.base.timestamps import parse_timestamp
 from springtide.model.capacity_request import TemplateRef
+from springtide.model.deletion_costs import LOAD_COST_ANNOTATION
 from springtide.model.pod import Pod
-from springtide.replicas.engine.load_costs import LOAD_COST_ANNOTATION
 from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL
 from springtide.replicas.wire.pod_marks import (
     WORK_LEFT,

@@ -165,6 +165,8 @@ def _advice(job: Diagnosis) -> Iterator[Advice]:
             return
     if job.wasted:
         yield Advice(kind=FREE_WASTED, text=job.wasted.text)
+    if job.replica_moves:
+        yield Advice(kind="MoveReplicas", text=job.replica_moves)
     if job.reused:
         own = {pod.key for pod in job.pending}
         starting = sum(pod in own for node in job.reused for pod in node.starting)

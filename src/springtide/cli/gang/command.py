@@ -114,6 +114,7 @@ def plan(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> No
     help="Bytes that a node pulls per second. Default: pull-bandwidth of the input, or 50M.",
 )
 @live_commands.pre_pull_option
+@live_commands.move_option
 @output_option
 @click.option("--svg", type=click.Path(dir_okay=False), help="Plot the timeline to this SVG file.")
 @whole_cluster_options

@@ -62,6 +62,11 @@ pre_pull_option: Final = click.option(
     metavar="NODES",
     help="Pull the images of waiting gangs in advance, on at most so many nodes at a time.",
 )
+move_option: Final = click.option(
+    "--move-replicas",
+    is_flag=True,
+    help="Move replicas of Deployments, successor first, so that a waiting gang starts.",
+)
 
 
 @click.command("run", cls=SectionedCommand, context_settings=_SETTINGS)
@@ -69,6 +74,7 @@ pre_pull_option: Final = click.option(
 @_config
 @_persist_cache
 @pre_pull_option
+@move_option
 @click.option(
     "--preempt",
     is_flag=True,
@@ -129,7 +135,7 @@ def volcano(**options: Any) -> None:
 @output_option
 @click.pass_context
 def status(ctx: click.Context, /, **options: Any) -> None:
-    """Show queues, waiting jobs and recent evictions.
+    """Show queues, waiting jobs, moves and recent evictions.
 
     Exits with 1 if the scheduler has written no status for five minutes.
     """

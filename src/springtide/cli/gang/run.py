@@ -33,6 +33,7 @@ class SimulateFlags(Flags, frozen=True):
     variation: float
     job_time: float
     pre_pull_limit: int
+    move_replicas: bool
 
 
 def print_plan(flags: GangPlanFlags) -> GangPlanReport:
@@ -63,6 +64,7 @@ def print_simulation(flags: SimulateFlags) -> GangSimulationReport:
         variation=flags.variation,
         job_s=flags.job_time,
         pre_pulls_max=flags.pre_pull_limit,
+        moves_replicas=flags.move_replicas,
         pull_bytes_per_s=None
         if bandwidth is None
         else parse_bandwidth(bandwidth, "--pull-bandwidth"),

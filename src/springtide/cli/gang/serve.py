@@ -42,6 +42,7 @@ class StandaloneFlags(ServerFlags, frozen=True):
     preempt: bool
     reclaim: bool
     enqueue: bool
+    move_replicas: bool
     leader_elect: bool
 
 
@@ -56,6 +57,7 @@ def run_standalone(flags: StandaloneFlags) -> None:
         preempts=flags.preempt,
         reclaims=flags.reclaim,
         enqueues=flags.enqueue,
+        moves_replicas=flags.move_replicas,
     )
     election = LeaderElectionConfig(
         namespace=settings.namespace,

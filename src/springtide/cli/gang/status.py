@@ -101,6 +101,8 @@ def _notes(status: GangStatus) -> Iterator[str]:
         yield f"{job.name} (queue {job.queue}, {job.pending} pending): {job.reason}: {job.message}"
     if more := status.waiting_count - len(status.waiting):
         yield f"Other waiting jobs: {more}."
+    for move in status.moves:
+        yield f"Moving {move.replica} to {move.node} for {move.gang}: {move.step} {move.successor}."
     if status.hit_rate is not None:
         yield f"Hit rate {status.hit_rate:.0%}: {status.returned} returned to their previous node."
     yield f"Misses: {_counts(status.misses)}."

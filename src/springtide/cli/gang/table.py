@@ -103,6 +103,9 @@ def _simulation(report: GangSimulationReport, width: int | None) -> Iterator[lis
         yield _training(training, width)
     else:
         yield paragraph(f"{period}, no training job had to wait or start again.", width=width)
+    if (total := report.total.preferred).moves or total.undone_moves:
+        text = f"Moves of replicas: {total.moves:,} finished and {total.undone_moves:,} undone."
+        yield paragraph(f"{text} The baseline makes none.", width=width)
     rows = [
         [name, *_compared(TIME_TO_RUN, runs), _both(_IMAGE_WAIT, runs)]
         for name, runs in kinds.items()

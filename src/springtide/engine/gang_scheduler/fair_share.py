@@ -38,7 +38,7 @@ from springtide.engine.gang_scheduler.min_run_time import MinRunTime
 from springtide.engine.gang_scheduler.node_wait import NodeWait
 from springtide.engine.gang_scheduler.preemption import PreemptionPlan
 from springtide.engine.gang_scheduler.pull_wait import wait_instead_of_pulling
-from springtide.engine.gang_scheduler.queues import QueueAccount, QueueShares
+from springtide.engine.gang_scheduler.queues import QueueShares
 from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
 from springtide.engine.gang_scheduler.return_hold import UnusableHolds, nominate_previous_nodes
 from springtide.engine.gang_scheduler.session import Session
@@ -63,12 +63,14 @@ SHORTAGES: Final = {*NODE_SHORTAGES, WaitReason.QUEUE}
 
 
 class FairShare:
-    """An action that keeps reservations between cycles. `accounts` are those of the last one.
+    """An action that keeps reservations between cycles. `shares` are those of the last one.
 
     `evicts_for` returns the kinds of eviction that a job may cause. Pending pods that hold capacity
     when the action begins are being bound, and are left alone. A report runs a single cycle, so it
     turns off `waits_for_pods`.
     """
+
+    shares: QueueShares
 
     def __init__(
         self, *, preempts: bool = True, reclaims: bool = True, waits_for_pods: bool = True
@@ -83,7 +85,6 @@ class FairShare:
         self._arrivals = Arrivals()
         self._unusable_holds = UnusableHolds()
         self._waits_for_pods = waits_for_pods
-        self.accounts: Sequence[QueueAccount] = ()
 
     def __call__(self, session: Session) -> None:
         """Add this cycle's assignments, evictions and reasons for waiting to the session."""
@@ -104,7 +105,7 @@ class FairShare:
         cycle.nominate()
         cycle.explain_lost_ranks()
         self._unusable_holds.update(session, cycle.shares)
-        self.accounts = cycle.shares.accounts[1:]
+        self.shares = cycle.shares
 
 
 class _Cycle:

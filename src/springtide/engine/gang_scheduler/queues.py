@@ -360,7 +360,7 @@ def cap(job: Job, resource: str, remaining: float) -> Job:
 
 def _capacity(session: Session, resource: str) -> int:
     """Return what the jobs hold plus what is free on usable nodes."""
-    jobs = session.jobs.values()
+    jobs = (*session.jobs.values(), *session.successors)
     bound = (
         task for job in jobs for task in (*job.running, *job.terminating) if task.pod.node_name
     )

@@ -1,6 +1,7 @@
 """Tells the pods of inference services from those of training jobs, by their controller."""
 
 from springtide.model.gang_job import Job
+from springtide.model.move import MoveMark
 from springtide.model.pod import Pod
 
 
@@ -16,6 +17,12 @@ def runs_service(job: Job) -> bool:
 def is_replica(pod: Pod) -> bool:
     """Return whether a pod is one of a ReplicaSet's interchangeable pods."""
     return pod.facts.is_replica
+
+
+def is_successor(job: Job) -> bool:
+    """Return whether a job is the successor of a moving replica, which has no controller yet."""
+    tasks = job.tasks or job.failed
+    return len(tasks) == 1 and not tasks[0].pod.owner and bool(MoveMark.of(job.annotations))
 
 
 def has_independent_replicas(job: Job) -> bool:

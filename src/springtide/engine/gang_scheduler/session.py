@@ -20,7 +20,7 @@ from springtide.engine.gang_scheduler.contention import HomeRows, RowContention
 from springtide.engine.gang_scheduler.history import History
 from springtide.engine.gang_scheduler.node_groups import with_node_groups
 from springtide.engine.gang_scheduler.policy import ChipRule, Preference
-from springtide.engine.gang_scheduler.services import is_replica
+from springtide.engine.gang_scheduler.services import is_replica, is_successor
 from springtide.engine.placement.account import ResourceAccount
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.result import holding_of
@@ -102,7 +102,11 @@ class _Preferences:
 
 
 class Session:
-    """One cycle. `revert` restores `assignments`, but not the other decisions."""
+    """One cycle. `revert` restores `assignments`, but not the other decisions.
+
+    The `successors` of moving replicas are not among the `jobs`. They evict nobody, are no victims,
+    and do not count against their queue's share, or a real replica might be reclaimed for them.
+    """
 
     def __init__(
         self,
@@ -118,6 +122,9 @@ class Session:
         self.config = gang_input.config
         jobs = with_node_groups(gang_input, tables.ledger.nodes)
         self.jobs = {job.key: job for job in history.evicted.apply(jobs)}
+        self.successors = list(filter(is_successor, self.jobs.values()))
+        for job in self.successors:
+            del self.jobs[job.key]
         self.ledger = ledger = tables.ledger
         self.tables = tables
         self.classifier = classifier

@@ -10,7 +10,7 @@ from typing import Final, Self
 
 import msgspec
 
-from springtide.base.annotations import REPLICA
+from springtide.base.annotations import REPLICA, SAFE_TO_EVICT
 from springtide.base.durations import SECOND_NS, MalformedDurationError, parse_duration_ns
 from springtide.base.kueue_keys import TOPOLOGY_ANNOTATIONS
 from springtide.base.taints import DELETION_TAINT, NO_SCHEDULE, Taint, tolerates
@@ -27,7 +27,6 @@ from springtide.model.notebooks import is_notebook
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.workload import HASH_LABEL
 
-SAFE_TO_EVICT: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
 SAFE_VOLUMES: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict-local-volumes"
 HANDOVER_TAINT: Final = "status-taint.cluster-autoscaler.kubernetes.io/springtide-drain"
 """For nodes that another autoscaler is to remove. The prefix keeps it out of that one's templates."""

@@ -3,10 +3,13 @@
 from collections.abc import Mapping
 from typing import Final
 
-from springtide.model.deletion_costs import COST_ANNOTATION, MANAGED_COST_ANNOTATION, has_own_cost
+from springtide.model.deletion_costs import (
+    COST_ANNOTATION,
+    LOAD_COST_ANNOTATION,
+    MANAGED_COST_ANNOTATION,
+    has_own_cost,
+)
 
-LOAD_COST_ANNOTATION: Final = "springtide.io/load-deletion-cost"
-"""`v1/` and a copy of the cost that the sidecar set in light mode."""
 IDLE_COST: Final = -1000
 """Below the pods whose load nobody knows: those without a cost, and with the gang scheduler's."""
 BUSY_COSTS: Final = (1, 4, 16, 64)

@@ -8,7 +8,7 @@ from springtide.model.config_map import ConfigMap
 from springtide.model.gang_job import EvictionReason, GangConfig
 from springtide.model.problem import InputProblem
 from springtide.wire.ascend.init_params import near_misses, read_volcano_config
-from springtide.wire.ascend.keys import EVICTION_FLAGS, VOLCANO_CONFIG_KEY, configures_gang_run
+from springtide.wire.ascend.keys import RUN_FLAGS, VOLCANO_CONFIG_KEY, configures_gang_run
 from springtide.wire.ascend.values import parse_choice
 from springtide.wire.errors import MalformedObjectError
 
@@ -58,7 +58,7 @@ def read_settings(config_maps: Iterable[ConfigMap], *, is_volcano: bool) -> Sche
 
 def _read_flags(config_map: ConfigMap, errors: list[MalformedObjectError]) -> dict[str, bool]:
     flags = {}
-    for key in EVICTION_FLAGS:
+    for key in RUN_FLAGS:
         if (text := config_map.data.get(key)) is None:
             continue
         try:

@@ -2,7 +2,7 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
-from functools import cache
+from functools import cache, partial
 from typing import Final
 
 from springtide.base.kueue_keys import POD_SET_LABEL
@@ -10,6 +10,7 @@ from springtide.base.resource_names import CPU
 from springtide.model.gang_job import Job, Task
 from springtide.model.kueue import ClusterQueue, Cohort, FlavorResource, KueueObjects, Workload
 from springtide.model.team import AdmittedPod, KueuePods, Share, Team
+from springtide.state.kueue.extra_pods import admits_copies
 from springtide.state.kueue.topology import job_keys
 
 NO_DEVICES: Final = frozenset({CPU, "memory", "ephemeral-storage", "pods"})
@@ -31,7 +32,7 @@ def kueue_pods(objects: KueueObjects, jobs: Iterable[Job]) -> KueuePods:
         return workloads.get((task.pod.namespace, job.workload))
 
     team_of = cache(_Teams(objects).of)
-    admitted, evicted = {}, set()
+    admitted, evicted, by_uid = {}, set(), {}
     for job in jobs:
         alike: dict[tuple[str, str | None, int], AdmittedPod] = {}
         for task in job.tasks:
@@ -44,11 +45,11 @@ def kueue_pods(objects: KueueObjects, jobs: Iterable[Job]) -> KueuePods:
                 alike[kind] = AdmittedPod(
                     found.priority, team_of(found.cluster_queue, quota), amount
                 )
-            admitted[task.pod.uid] = alike[kind]
+            admitted[task.pod.uid], by_uid[task.pod.uid] = alike[kind], found
         for task in job.terminating:
             if (found := workload_of(job, task)) and found.is_evicted:
                 evicted.add(task.pod.uid)
-    return KueuePods(admitted, frozenset(evicted))
+    return KueuePods(admitted, frozenset(evicted), partial(admits_copies, objects, by_uid))
 
 
 def _charge(workload: Workload, job: Job, task: Task) -> tuple[FlavorResource, float]:

@@ -12,7 +12,8 @@ SWITCH_INFO_PREFIX: Final = "mindx-dl-switchinfo-"
 CLUSTERD_DEVICE_PREFIX: Final = "cluster-info-device"
 CLUSTERD_PREFIXES: Final = (CLUSTERD_DEVICE_PREFIX, "cluster-info-node", "cluster-info-switch")
 VOLCANO_CONFIG_KEY: Final = "volcano-scheduler.conf"
-EVICTION_FLAGS: Final = ("preempt", "reclaim")
+MOVE_FLAG: Final = "move-replicas"
+RUN_FLAGS: Final = ("preempt", "reclaim", MOVE_FLAG)
 """The keys under which the chart repeats these flags of `gang run` for the reports."""
 
 CHIP_NAME_LABEL: Final = "node.kubernetes.io/npu.chip.name"
@@ -47,7 +48,7 @@ def is_gang_config_map(value: Mapping[str, object]) -> bool:
 
 def configures_gang_run(config_map: ConfigMap) -> bool:
     """Return whether a ConfigMap has the settings of `gang run`, rather than those of Volcano."""
-    has_flags = any(key in config_map.data for key in EVICTION_FLAGS)
+    has_flags = any(key in config_map.data for key in RUN_FLAGS)
     return has_flags or config_map.name == GANG_CONFIG_MAP
 
 

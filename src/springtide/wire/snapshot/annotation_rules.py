@@ -111,6 +111,10 @@ def _gang_mark(text: str, pseudonyms: Pseudonyms) -> str:
     return match[1] + pseudonyms.text(match[2]) if match else pseudonyms.text(text)
 
 
+def _path(text: str, pseudonyms: Pseudonyms) -> str:
+    return "/".join(map(pseudonyms.text, text.split("/")))
+
+
 def _avoided_cards(text: str, pseudonyms: Pseudonyms) -> str:
     match = re.fullmatch(r"(v1/[0-9]{1,12}/)(.+)", text)
     return match[1] + pseudonyms.model(match[2]) if match else pseudonyms.text(text)
@@ -235,6 +239,7 @@ _RULES: Final[tuple[tuple[re.Pattern[str], Rewrite], ...]] = tuple(
         (re.escape(AVOIDED_CARDS), _avoided_cards),
         (re.escape(GANG_MARK), _gang_mark),
         (re.escape(CHECKPOINT_ANNOTATION), _time),
+        (r"springtide\.io/move", _path),
         (r"springtide\.io/.*", _name),
         (r".+/(safe-to-evict-local-volumes|do-not-disrupt|pod-scale-up-delay)", _tokens),
         (r"cluster-autoscaler\.kubernetes\.io/.*", _name),

@@ -14,7 +14,7 @@ from springtide.model.gang import GANG_CONFIG_MAP
 from springtide.model.prices import CAPACITY_LABELS
 from springtide.wire import catalog, priorities, snapshot_marker, yaml
 from springtide.wire.ascend.keys import (
-    EVICTION_FLAGS,
+    RUN_FLAGS,
     VOLCANO_CONFIG_KEY,
     is_gang_config_map,
 )
@@ -320,7 +320,7 @@ class _Anonymizer:
         data = value.get("data")
         result["data"] = entries = {}
         for position, (key, text) in enumerate(data.items() if isinstance(data, dict) else ()):
-            if key in EVICTION_FLAGS and text in ("true", "false"):
+            if key in RUN_FLAGS and text in ("true", "false"):
                 entries[key] = text
                 continue
             if key == VOLCANO_CONFIG_KEY:

@@ -104,7 +104,7 @@ _KEY_PARTS: Final = word_set("""
     cooldown sla waiting admission constraints default deploy efa enforce feature fraction highest is machine managed
     minimum neurondevice nodeclass operands owner parallelism pci plugin podset preemptable preferred
     queue queued required security slice storageclass total unconstrained vram with 10de 0300 0302
-    first next part partial timeout remediator sharing strategy updateinprogress
+    load move first next part partial timeout remediator sharing strategy updateinprogress
     gated prebuilt workload replacement for consume provisioning
     clique dra drivers elastic requested partition superpodid topotree
     interruptible scalesetpriority delay up preemptibility priorityclassname project pool segment

@@ -11,7 +11,7 @@ from springtide.apps.ui import under_way
 from springtide.apps.ui.gangs import GangTracker
 from springtide.apps.ui.reports import ReportBuilder
 from springtide.engine.scaleup.events import awaiting_message
-from springtide.replicas.engine.load_costs import LOAD_COST_ANNOTATION
+from springtide.model.deletion_costs import LOAD_COST_ANNOTATION
 from springtide.replicas.wire.pod_marks import DRAINED_AT, WORK_LEFT
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.registry import PlacementPolicies

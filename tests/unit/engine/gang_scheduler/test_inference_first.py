@@ -127,7 +127,7 @@ def test_teams_share_what_a_service_leaves():
     cluster = Teams(10).serve("default", 6).train("a", 4).train("b", 4)
 
     assert cluster.running("chat", "a", "b") == [6, 2, 2]
-    shares = {item.queue.name: item.fair_share[GPU] for item in cluster.action.accounts}
+    shares = {item.queue.name: item.fair_share[GPU] for item in cluster.action.shares.accounts[1:]}
     assert shares == {"default": 48, "a": 16, "b": 16}
 
 

@@ -4,7 +4,8 @@ from datetime import datetime
 
 import pytest
 
-from springtide.engine.scaledown.drainability import SAFE_TO_EVICT, SAFE_VOLUMES, check_drain
+from springtide.base.annotations import SAFE_TO_EVICT
+from springtide.engine.scaledown.drainability import SAFE_VOLUMES, check_drain
 from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.model.node_protection import DO_NOT_DISRUPT
 from tests.support.builders.manifests import api_object

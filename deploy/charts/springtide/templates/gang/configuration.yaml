@@ -7,4 +7,5 @@ data:
   {{- /* The scheduler gets these as flags. The reports read them here. */}}
   preempt: {{ quote .preempt }}
   reclaim: {{ quote .reclaim }}
+  move-replicas: {{ empty .moveReplicas | not | quote }}
 {{- end }}

@@ -6,6 +6,7 @@
   (.preempt | ternary "" "--preempt=false")
   (.reclaim | ternary "" "--reclaim=false")
   (.enqueue | ternary "--enqueue" "")
+  (empty .moveReplicas | ternary "" "--move-replicas")
   (empty .prePullLimit | ternary "" (print "--pre-pull-limit=" (int .prePullLimit)))
   (empty .volcanoConfig | ternary "" "--config=/config/volcano-scheduler.conf")
 }}

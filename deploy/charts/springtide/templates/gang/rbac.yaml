@@ -14,8 +14,13 @@
   - {apiGroups: [{{ quote $group }}], resources: {{ toJson $resources }}, verbs: [patch]}
   {{- end }}
   - {apiGroups: [""], resources: [pods], verbs: [get, patch, delete]}
-  {{- if .prePullLimit }}
+  {{- if or .prePullLimit .moveReplicas }}
   - {apiGroups: [""], resources: [pods], verbs: [create]}
+  {{- end }}
+  {{- if .moveReplicas }}
+  - {apiGroups: [apps], resources: [deployments], verbs: [list, watch]}
+  - {apiGroups: [apps], resources: [replicasets], verbs: [get]}
+  - {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch]}
   {{- end }}
   - {apiGroups: [""], resources: [pods/binding, pods/eviction], verbs: [create]}
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}

@@ -276,6 +276,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     - `eviction` is a sentence on who took its place.
     - `share` is a sentence on how often the plan held, if one of its pods was left pending.
     - `wait` is its place in Kueue's queue, and `reused` are the nodes that moves would give it.
+    - `replica_moves` words the moves that the gang scheduler could make for it instead.
     - `idle_pods` is a sentence on its scheduled pods, if they cannot work without the pending ones.
     - `wasted` are the devices that do no work, and on which it would start.
     """
@@ -302,6 +303,7 @@ class Diagnosis(msgspec.Struct, frozen=True, kw_only=True):
     share: str = ""
     wait: Wait | None = None
     reused: tuple[ReusedNode, ...] = ()
+    replica_moves: str = ""
     wasted: WastedDevices | None = None
     idle_pods: str = ""
 

@@ -8,6 +8,7 @@ from springtide.apps.why.causes.base import Victims
 from springtide.apps.why.report import PodWhy
 from springtide.apps.why.wording.advice import sentence
 from springtide.apps.why.wording.victims import by_workload
+from springtide.base.formatting import join_truncated
 from springtide.base.timestamps import format_timestamp
 from springtide.engine.explain.changes import ChangeKind
 from springtide.model.gang import GANG_SCHEDULER
@@ -60,6 +61,20 @@ def describe_eviction(pods: Sequence[Pod], forecast: GangForecast) -> str:
     return name and f"It was evicted for {name.replace('/', ' ', 1) if has_kind else name}."
 
 
+def describe_replica_moves(pods: Sequence[Pod], forecast: GangForecast) -> str:
+    """Return the sentences on the replicas whose moves start the job of these pods, or ''."""
+    own = forecast.pods.get(pods[0].uid) if pods else None
+    if own is None or not own.moves:
+        return ""
+    moves = join_truncated([f"{mark.replica} to {mark.node}" for mark in own.moves], limit=8)
+    if own.is_moving:
+        return f"{GANG_SCHEDULER} is moving {moves} for it; see `springtide gang status`."
+    if forecast.moves_replicas:
+        return f"Moving {moves} would start it. `springtide gang status` shows the moves."
+    setting = "gang.moveReplicas=true in the chart, or --move-replicas"
+    return f"Moving {moves} would start it. With {setting}, {GANG_SCHEDULER} makes such moves."
+
+
 class ForecastAnswers:
     """Lets the gang scheduler's cycle overrule what the filters alone have said of a pod."""
 
@@ -73,7 +88,11 @@ class ForecastAnswers:
         if own and (text := _answer(entry, own, self._victims_of(own))):
             entry = replace(entry, answer=text, chain=text, changes=(), groups=(), remedy="")
             entry = replace(entry, fits=bool(own.node), obstacle=None, message="")
-        if text := describe_eviction([pod], self._forecast):
+        notes = (
+            describe([pod], self._forecast)
+            for describe in (describe_eviction, describe_replica_moves)
+        )
+        for text in filter(None, notes):
             entry = replace(entry, answer=f"{entry.answer} {text}", chain=f"{entry.chain} {text}")
         return entry
 

@@ -122,7 +122,8 @@ class LacksRoom(Cause, frozen=True, kw_only=True):
         """Return the changes that make room for a pod. Which nodes to add is the plan's decision."""
         if self.alone is None:
             return []
-        decided = {ChangeKind.ADD_NODE, *([ChangeKind.MOVE_PODS] if job.reused else ())}
+        has_moves = job.reused or job.replica_moves
+        decided = {ChangeKind.ADD_NODE, *([ChangeKind.MOVE_PODS] if has_moves else ())}
         changes = [item for item in self.alone.changes if item.kind not in decided]
         return [item for item in changes if not repeats(item, job.wasted)]
 

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from springtide.apps.plan.report import ReusedNode
 from springtide.apps.why.causes.base import Cause, Diagnosis, Victims
 from springtide.apps.why.causes.cluster import JobCluster, explainer_in
-from springtide.apps.why.causes.gang_forecast import describe_eviction
+from springtide.apps.why.causes.gang_forecast import describe_eviction, describe_replica_moves
 from springtide.apps.why.causes.half_started import describe_idle_pods
 from springtide.apps.why.causes.job_plan import JobPlanner
 from springtide.apps.why.causes.job_steps import JobSteps
@@ -84,6 +84,7 @@ class JobEvaluator:
             problems += rivals
             doubt = doubt or next(map(_of_rival, rivals), None)
         is_unsure = doubt is not None or cause.verdict is Verdict.UNKNOWN
+        replica_moves = describe_replica_moves(pending, self._evaluation.gang_forecast)
         diagnosis = Diagnosis(
             job=job.label,
             cause=cause,
@@ -98,7 +99,8 @@ class JobEvaluator:
             wait=wait,
             eviction=describe_eviction(pending, self._evaluation.gang_forecast),
             share=planned.solved.caveat_of(pending) if planned else "",
-            reused=self._moves(causes, found),
+            reused=() if replica_moves else self._moves(causes, found),
+            replica_moves=replica_moves,
             wasted=self._wasted_devices(job, cause, observed.stall, pending),
             size=len(causes.kept),
             surplus=len(job.pods) - len(causes.kept),

@@ -1,0 +1,222 @@
+"""Begins the moves of replicas, and takes each move to its end.
+
+A move is read from the mark on its successor in every cycle, so a new leader goes on with it. A
+scheduler that may not move replicas knows no Deployment, and therefore undoes what it finds.
+"""
+
+from collections.abc import Iterator, Mapping, Sequence
+from math import inf
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from springtide.base.timestamps import format_timestamp, parse_timestamp
+from springtide.engine.gang_scheduler.allocate import validate_job
+from springtide.engine.gang_scheduler.arrivals import WAITING_FOR_PODS
+from springtide.engine.gang_scheduler.fair_share import FairShare
+from springtide.engine.gang_scheduler.move_plan import (
+    MOVES_MAX,
+    Replica,
+    is_ready,
+    plan_moves,
+    reserved_nodes,
+)
+from springtide.engine.gang_scheduler.services import runs_service
+from springtide.engine.gang_scheduler.session import Session
+from springtide.model.gang_job import NODE_SHORTAGES, Job, Task
+from springtide.model.move import DeploymentState, Move, MoveMark, MoveStep, NewMove
+from springtide.model.workload import HASH_LABEL
+
+PLAN_INTERVAL_S: Final = 30
+PLACE_S_MAX: Final = 120
+"""For a successor to appear, and again to get its node."""
+LOAD_S_MAX: Final = 3600
+"""For a successor to become ready, from its creation."""
+JOIN_S_MAX: Final = 300
+"""For an available successor to take the replica's place."""
+PAUSE_S: Final = 600
+"""After a move was undone, the Deployment is left alone for this long, and then twice as long."""
+_PAUSE_S_MAX: Final = 24 * 3600
+
+
+class _Successor(NamedTuple):
+    job: Job
+    task: Task
+    mark: MoveMark
+    replica: Replica | None
+
+
+class _Pause(NamedTuple):
+    since_s: float
+    until_s: float
+    reason: str
+
+
+class Mover:
+    """The action after `fair_share`. It places successors, and leaves the writes to the caller.
+
+    `moves` are under way, and `new` are to begin. No move begins while another is under way.
+    New moves are looked for once in `interval_s`.
+    """
+
+    def __init__(self, fair_share: FairShare, interval_s: float = PLAN_INTERVAL_S) -> None:
+        self.moves: list[Move] = []
+        self.new: list[NewMove] = []
+        self._fair_share = fair_share
+        self._interval_s = interval_s
+        self._is_first = True
+        self._planned_s = -inf
+        self._unseen: list[NewMove] = []
+        self._joining_s: dict[str, float] = {}  # By the successor's uid, as is `_undone`.
+        self._undone: set[str] = set()
+        self._pauses: dict[str, _Pause] = {}
+
+    def __call__(self, session: Session) -> None:
+        """Update the moves."""
+        successors = list(self._find(session))
+        self._forget(successors, session.now_s)
+        wanted = _wanted_nodes(session, self._fair_share, successors) if successors else set()
+        self.moves, self.new, self._is_first = [], [], False
+        for item in successors:
+            step = self._next_step(session, item, is_wanted=item.mark.node in wanted)
+            replica = item.replica.task.pod if item.replica else None
+            self.moves.append(Move(item.mark, item.task.pod, replica, step))
+        is_busy = session.assignments or session.evictions or not self.is_idle
+        is_due = session.waiting and session.now_s >= self._planned_s + self._interval_s
+        if session.input.deployments and is_due and not is_busy:
+            self._plan(session, session.input.deployments)
+
+    @property
+    def is_idle(self) -> bool:
+        return not (self.moves or self._unseen)
+
+    def problems(self, now_s: float) -> Iterator[str]:
+        """Yield why the replicas of some Deployments stay for now."""
+        for deployment, pause in self._pauses.items():
+            if now_s < pause.until_s:
+                until = format_timestamp(pause.until_s)
+                yield f"No replica of {deployment} is moved until {until}: {pause.reason}."
+
+    def _find(self, session: Session) -> Iterator[_Successor]:
+        if not (self._is_first or self.moves or session.successors):
+            return
+        jobs = (*session.successors, *session.jobs.values())
+        running = {task.pod.key: Replica(job, task) for job in jobs for task in job.running}
+        for job in jobs:
+            for task in (*job.tasks, *job.failed):
+                if mark := MoveMark.of(task.pod.annotations):
+                    replica = running.get(f"{task.pod.namespace}/{mark.replica}")
+                    yield _Successor(job, task, mark, replica)
+
+    def _forget(self, successors: Sequence[_Successor], now_s: float) -> None:
+        uids = {item.task.pod.uid for item in successors}
+        self._undone &= uids
+        self._joining_s = {uid: at_s for uid, at_s in self._joining_s.items() if uid in uids}
+        marks = {item.mark for item in successors}
+        self._unseen = [new for new in self._unseen if new.mark not in marks]
+        while self._unseen and now_s >= self._planned_s + PLACE_S_MAX:
+            mark, pod, _ = self._unseen.pop()
+            self._pause(mark.workload(pod), f"the successor of {pod.name} was not created", now_s)
+        for deployment, pause in list(self._pauses.items()):
+            if now_s >= pause.until_s + (pause.until_s - pause.since_s) + LOAD_S_MAX:
+                del self._pauses[deployment]
+
+    def _next_step(self, session: Session, item: _Successor, *, is_wanted: bool) -> MoveStep:
+        pod, mark, now_s = item.task.pod, item.mark, session.now_s
+        # 1. Once the ReplicaSet has the successor, only the mark is left.
+        if pod.owner or HASH_LABEL in pod.labels:
+            if item.replica is None:
+                return MoveStep.UNMARK
+            if now_s < self._joining_s.setdefault(pod.uid, now_s) + JOIN_S_MAX:
+                return MoveStep.SHRINK
+            self._pause(mark.workload(pod), f"its ReplicaSet has kept {mark.replica}", now_s)
+            return MoveStep.UNMARK
+        # 2. Undo a move that has failed, or has lost its reason. That decision is final.
+        deployment = (session.input.deployments or {}).get(mark.workload(pod))
+        min_ready_s = deployment.min_ready_s if deployment else 0
+        left_s = parse_timestamp(pod.created) + min_ready_s + LOAD_S_MAX - now_s
+        if pod.uid not in self._undone:
+            reason = self._failure(item, left_s, now_s)
+            if reason := reason or _obstacle(session, item, deployment, is_wanted=is_wanted):
+                self._undone.add(pod.uid)
+                self._joining_s.pop(pod.uid, None)
+                self._pause(mark.workload(pod), reason, now_s)
+        if pod.uid in self._undone or item.replica is None:
+            # A budget may have counted a ready successor, and let a drain evict another replica.
+            serves = pod.ready == "True" and left_s > -JOIN_S_MAX
+            return MoveStep.RETURN if serves else MoveStep.DELETE
+        # 3. Wait until the successor is available, and no other pod would go in the replica's place.
+        available_s = parse_timestamp(pod.ready_since) + min_ready_s if pod.ready == "True" else inf
+        is_due = now_s >= available_s and self._joining_s.keys() <= {pod.uid}
+        if is_due and deployment and is_ready(item.replica.job, deployment):
+            self._joining_s.setdefault(pod.uid, now_s)
+            return MoveStep.JOIN
+        self._joining_s.pop(pod.uid, None)
+        return MoveStep.LOAD if pod.node_name else MoveStep.PLACE
+
+    def _failure(self, item: _Successor, left_s: float, now_s: float) -> str:
+        pod = item.task.pod
+        if pod.is_finished or any(status.restarts > 1 for status in pod.container_statuses):
+            return f"the successor {pod.name} has failed"
+        if not pod.node_name and now_s >= parse_timestamp(pod.created) + PLACE_S_MAX:
+            return f"the successor {pod.name} was not admitted, or did not fit {item.mark.node}"
+        if now_s >= self._joining_s.get(pod.uid, inf) + JOIN_S_MAX:
+            return f"a PodDisruptionBudget or a webhook has kept {item.mark.replica}"
+        return "not all its pods were ready within an hour" if left_s <= 0 else ""
+
+    def _pause(self, deployment: str, reason: str, now_s: float) -> None:
+        last = self._pauses.get(deployment)
+        # Moves that began together count as one attempt.
+        if last is None or last.until_s <= self._planned_s:
+            pause_s = min(2 * (last.until_s - last.since_s), _PAUSE_S_MAX) if last else PAUSE_S
+            self._pauses[deployment] = _Pause(now_s, now_s + pause_s, reason)
+
+    def _plan(self, session: Session, deployments: Mapping[str, DeploymentState]) -> None:
+        now_s = session.now_s
+        movable = {key: state for key, state in deployments.items() if state.may_move}
+        for key, pause in self._pauses.items():
+            if now_s < pause.until_s:
+                movable.pop(key, None)
+                session.wake_at(pause.until_s)
+        self._planned_s = now_s
+        plans = plan_moves(session, self._fair_share, movable, held=session.history.evicted.holding)
+        self.new = next(plans, [])[:MOVES_MAX]
+        self._unseen = list(self.new)
+
+
+def _obstacle(
+    session: Session, item: _Successor, deployment: DeploymentState | None, *, is_wanted: bool
+) -> str:
+    """Return why a move cannot go on. Otherwise give a pending successor its node."""
+    pod, mark = item.task.pod, item.mark
+    is_changed = deployment is None or deployment.generation != mark.generation
+    if is_changed and session.input.deployments is not None:
+        return "the Deployment or the setting has changed during a move"
+    if item.replica is None:
+        return f"{mark.replica} has gone during its move"
+    if is_wanted and pod.ready != "True":
+        return f"another pod needed the room of the successor {pod.name}"
+    # One that does not fit is tried again, because its resource claims may be yet to come.
+    row, is_pending = session.ledger.rows.get(mark.node), session.row_of(item.task) is None
+    if row is not None and is_pending and item.job.pending and not validate_job(session, item.job):
+        session.allocate(item.job, replace(item.task, rank=item.replica.task.rank), row)
+    return ""
+
+
+def _wanted_nodes(
+    session: Session, fair_share: FairShare, successors: list[_Successor]
+) -> set[str]:
+    """Return the nodes that are reserved, or whose successors keep a service's new pod waiting."""
+    unbound = {item.mark.node for item in successors if not item.task.pod.node_name}
+    wanted = unbound & reserved_nodes(session, fair_share)
+    rows = {row for item in successors if (row := session.row_of(item.task)) is not None}
+    with session.trial():
+        for item in successors:
+            session.release(item.task.pod.uid)
+        for key, waiting in session.waiting.items():
+            job = session.jobs[key]
+            lacks_room = waiting.reason in NODE_SHORTAGES or waiting is WAITING_FOR_PODS
+            if lacks_room and job.pending and runs_service(job):
+                fit = session.evaluate(job, job.pending[-1])
+                wanted.update(session.ledger.names[row] for row in rows if fit.fits(row))
+    return wanted
