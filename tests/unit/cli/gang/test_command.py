@@ -147,6 +147,8 @@ def test_a_returning_pod_pulls_again_if_the_disk_is_too_small(gang, cached, pull
         "gangRestarts": 2,
         "warmGangRestarts": 0 if pulls else 2,
         "longestWaitSeconds": wait_s,
+        "moves": 0,
+        "undoneMoves": 0,
         "timeToRunSeconds": 34 * 3600 + 8 * GRACE_S + 600 * (2 + pulls),
         "imageWaitSeconds": 600 * (2 + pulls),
         "hitRate": 1,
