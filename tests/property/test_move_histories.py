@@ -3,10 +3,12 @@
 import asyncio
 import random
 from collections import Counter
+from functools import partial
 
 import pytest
 
 from springtide.apps.cleanup.objects import MarkRemover
+from springtide.apps.gang_scheduler import planner
 from springtide.base.annotations import REPLICA, SAFE_TO_EVICT
 from springtide.edge.cluster import ClusterError
 from springtide.engine.gang_scheduler import moves
@@ -23,7 +25,7 @@ from tests.support.sampling import sampled
 
 pytestmark = pytest.mark.virtual_time
 
-LIMITS = {"PLAN_INTERVAL_S": 3, "PLACE_S_MAX": 10, "LOAD_S_MAX": 30, "JOIN_S_MAX": 10, "PAUSE_S": 5}
+LIMITS = {"PLACE_S_MAX": 10, "LOAD_S_MAX": 30, "JOIN_S_MAX": 10, "PAUSE_S": 5}
 LAST_MOVE_S = 75
 """The longest life of a move, with time for its writes."""
 KINDS = {
@@ -41,6 +43,7 @@ MOVABLE = ("plain", "patient", "apart")
 def short_limits(monkeypatch):
     for name, seconds in LIMITS.items():
         monkeypatch.setattr(moves, name, seconds)
+    monkeypatch.setattr(planner, "Mover", partial(moves.Mover, interval_s=3))
 
 
 class History:
