@@ -81,6 +81,15 @@ class NodeRequests:
                 return NodeRequest(fact, self._parts(fact))
         return None
 
+    def unfinished(self, pod: Pod) -> NodeRequest | None:
+        """Return a pod's request if that is for more nodes than have joined since, in any group."""
+        request = self.of(pod)
+        if request is None or not any(part.coming for part in request.parts):
+            return None
+        count = sum(count for _, count in triggered_groups(request.fact.message))
+        created = (parse_timestamp(node.created) for node in self._decoded.nodes)
+        return request if count > sum(at_s > request.fact.at_s for at_s in created) else None
+
     def uncounted(self, pods: Iterable[Pod]) -> int:
         """Return how many nodes are coming for these pods besides those on which plans rely."""
         return sum(part.coming for part in uncounted_parts(map(self.of, pods)))

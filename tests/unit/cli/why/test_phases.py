@@ -6,7 +6,7 @@ from tests.support.builders import lives as life
 from tests.support.builders.gpu_clusters import plain_node
 from tests.support.builders.lives import phased_job_set
 from tests.support.builders.queued_jobs import pod_spec
-from tests.support.builders.statuses import NOON
+from tests.support.builders.statuses import NOON, at
 from tests.support.harness.reports import Reports
 
 
@@ -75,3 +75,16 @@ def test_scale_up_does_not_count_for_a_phase_that_may_need_other_nodes(why, late
     code, job = why(from_zero("Ready", later), "--allow-waiting")
 
     assert (code, job["verdict"], job["outlook"]) == (1, verdict, "Waiting")
+
+
+@pytest.mark.parametrize(("requested", "kind"), [(2, "NodeRequested"), (1, "PodFitsNowhere")])
+def test_scale_up_counts_for_a_later_phase_until_its_last_node_has_come(why, requested, kind):
+    objects = phased_job_set("Ready", pod_spec(8), since=at(-10), status={"phase": "Pending"})
+    message = f"pod triggered scale-up: [{{gpu 0->{requested} (max: 4)}}]"
+    request = life.event(objects[-1], "TriggeredScaleUp", message, at(-9), by="cluster-autoscaler")
+    (first,) = life.nodes(1)
+    first["metadata"]["creationTimestamp"] = NOON
+
+    code, job = why([first, *objects, request], "--allow-waiting")
+
+    assert (job["cause"]["kind"], code) == (kind, 0 if requested == 2 else 1)

@@ -55,7 +55,7 @@ def with_arrivals(
     never: Cause, cluster: JobCluster, job: SelectedJob, unplaced: Sequence[Pod]
 ) -> Cause | None:
     """Return the cause of a job that idle nodes have no room for, or None if it needs less."""
-    cause = _with_new_nodes(never, cluster, unplaced)
+    cause = _with_new_nodes(never, cluster, job, unplaced)
     entry = cluster.owners.stored(job.kind, job.namespace, job.name)
     if not (cause.lacks_own_room and entry and runs_in_turns(entry)):
         return cause
@@ -82,7 +82,9 @@ def _has_independent_pods(cluster: JobCluster, entry: WorkloadEntry) -> bool:
     return isinstance(entry.workload, schema.Job) or len(cluster.owners.family(entry)) > 1
 
 
-def _with_new_nodes(never: Cause, cluster: JobCluster, unplaced: Sequence[Pod]) -> Cause:
+def _with_new_nodes(
+    never: Cause, cluster: JobCluster, job: SelectedJob, unplaced: Sequence[Pod]
+) -> Cause:
     """An autoscaler may know a pool that the input lacks, and a new node is not yet complete."""
     evaluation = cluster.evaluation
     steps, alone = evaluation.steps, never.explained_pod()
@@ -90,6 +92,11 @@ def _with_new_nodes(never: Cause, cluster: JobCluster, unplaced: Sequence[Pod]) 
     dra = evaluation.decoded.device_objects
     needy = [pod for pod in unplaced if accelerator_demand(pod, dra)[1]] or unplaced
     requests = {pod.key: item for pod in needy if (item := cluster.node_requests.of(pod))}
+    if not requests and all(map(cluster.owners.is_manifest, needy)):
+        # The pods that triggered the scale-up may have taken the first of its nodes.
+        for pod in job.pods:
+            if pod.node_name and (item := cluster.node_requests.unfinished(pod)):
+                needy, requests[pod.key] = [*needy, pod], item
     for request in requests.values():
         if request.failure:
             return ScaleUpFailed(failure=request.failure)
