@@ -68,6 +68,7 @@ class Admission(msgspec.Struct, frozen=True, kw_only=True):
     - `reason`: a clause that follows "it", such as "waits for Kueue's queue ml/main"
     - `remedy`: a sentence; for `NEVER`, the smallest change
     - `updates`, `caveat`: for `ADMITTED`; a caveat says what may still hold the pods back
+    - `later_tolerations`: for held pods; those that any of their queue's flavors may add
     - `shortfalls`, `behind`: the quota that is lacking, or the job that blocks the queue
     - `limit`: what the `shortfalls` are of, if that is not simply the quota of `queue`
     - `eviction`: how Volcano may start it although it has to wait, as a clause
@@ -91,6 +92,7 @@ class Admission(msgspec.Struct, frozen=True, kw_only=True):
     reason: str = ""
     remedy: str = ""
     updates: tuple[PodSetUpdate, ...] = ()
+    later_tolerations: tuple[Toleration, ...] = ()
     shortfalls: tuple[QuotaShortfall, ...] = ()
     behind: str = ""
     caveat: str = ""

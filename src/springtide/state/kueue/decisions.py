@@ -1,7 +1,7 @@
 """Runs Kueue's admission on an input, and words the decision on each job."""
 
 from collections import Counter
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 from functools import cache, cached_property
 from typing import Final
 
@@ -258,12 +258,36 @@ class KueueDecisions:
         # What Kueue has said may no longer hold once a queue is changed.
         if self._objects.has_changes:
             workload = replace(workload, message="")
-        # Kueue has looked for Workloads to preempt before it wrote its message.
-        may_preempt = not workload.message or _PREEMPTING in workload.message
         charged = self.queues.with_devices(workload, queue)
         if isinstance(charged, Hold):
             return charged
-        return Entry(charged, queue, may_preempt=may_preempt)
+        return Entry(charged, queue, may_preempt=queue.preempts and self._may_preempt(workload))
+
+    def _may_preempt(self, workload: Workload) -> bool:
+        """Kueue has looked for victims before it wrote a message, and skips later Workloads like that one."""
+        if workload.message:
+            return _PREEMPTING in workload.message
+        if self._objects.has_changes or not workload.queued:
+            return True
+        rejected = self._first_rejected.get(self._shape(workload))
+        return rejected is None or workload.queued < rejected
+
+    @cached_property
+    def _first_rejected(self) -> dict[Hashable, str]:
+        """Return by shape when the first Workload was queued for which Kueue has found no victims."""
+        workloads = sorted(self._objects.workloads, key=lambda item: item.queued, reverse=True)
+        return {
+            self._shape(item): item.queued
+            for item in workloads
+            if item.message and _PREEMPTING not in item.message
+            if item.is_active and not (item.has_quota or item.hold)
+        }
+
+    def _shape(self, workload: Workload) -> Hashable:
+        """Kueue records `requests` only for a Workload that it has tried."""
+        local = self._objects.local_queues.get((workload.namespace, workload.queue))
+        pod_sets = tuple(replace(item, requests=None) for item in workload.pod_sets)
+        return local and local.cluster_queue, workload.priority, pod_sets
 
     def _decide(
         self, job: Job, entry: Entry, *, after_preemption: bool = False
@@ -552,7 +576,13 @@ class KueueDecisions:
             outlook=hold.outlook,
             quote=workload.message,
             quota_queue=local.cluster_queue if local else "",
+            later_tolerations=self._flavor_tolerations(local.cluster_queue) if local else (),
         )
+
+    def _flavor_tolerations(self, cluster_queue: str) -> tuple[Toleration, ...]:
+        queue = self._objects.cluster_queues.get(cluster_queue)
+        names = tuple(name for group in queue.groups for name in group.flavors) if queue else ()
+        return self._flavor_of(names).tolerations
 
     def _merged_flavor(self, names: tuple[str, ...]) -> Flavor:
         """Return what these flavors together add to a pod."""

@@ -128,6 +128,25 @@ def test_a_job_for_which_kueue_has_found_no_victims_gets_none(decide):
     assert (decisions["w"].state, decisions["w"].victims) == ("Waiting", ())
 
 
+@pytest.mark.parametrize(
+    ("fields", "expected"),
+    [
+        pytest.param({}, set(), id="alike"),
+        pytest.param({"minute": 0}, {"x"}, id="older"),
+        pytest.param({"pods": 3}, {"x"}, id="smaller"),
+        pytest.param({"priority": 10}, {"x"}, id="higher"),
+    ],
+)
+def test_a_job_that_kueue_skips_like_a_rejected_one_gets_no_victims(decide, fields, expected):
+    same = {"pods": 4, "priority": 9, "minute": 1}
+    tried = workload("tried", "q", **same, status=rejected("insufficient unused quota"))
+    skipped = workload("skipped", "q", **same | {"minute": 2} | fields)
+
+    decisions = decide(queue("q", {"a": 4}, **WITHIN), running("x", "q", "a", 2), tried, skipped)
+
+    assert victims(decisions["skipped"]) == expected
+
+
 @pytest.mark.parametrize(("pods", "expected"), [(2, "Unknown"), (4, "Waiting")])
 def test_preemption_by_fair_sharing_is_unknown_if_it_could_free_enough(decide, pods, expected):
     objects = [*queue("q", {"a": 3}, **reclaiming()), *queue("p", {"a": 1}, cohortName="c")]

@@ -15,6 +15,7 @@ from springtide.base.selectors.index import SelectorIndex
 from springtide.engine.gang_planning.allocation import allocate_gangs
 from springtide.engine.gang_planning.target import ExistingNodes, trial
 from springtide.engine.placement.classes import PodClass
+from springtide.model.admission import PodSetUpdate
 from springtide.model.columns import Rows
 from springtide.model.gang import Gang
 from springtide.model.overlay import Overlay
@@ -120,6 +121,8 @@ def as_admitted(pod: Pod, busy: Evaluation) -> Pod:
     admission = busy.state.admissions.get(pod.uid)
     updates = admission.updates if admission else ()
     update = next((item for item in updates if pod.uid in item.pods), None)
+    if admission and admission.later_tolerations:
+        update = PodSetUpdate(pods=admission.pods, tolerations=admission.later_tolerations)
     admitted = updated_pod(pod, update) if update else pod
     return replace(admitted, spec=replace(admitted.spec, scheduling_gates=()))
 
