@@ -318,12 +318,13 @@ def test_behind_volcano_ranks_with_claims_return_but_are_not_evicted(cluster, pl
 
 
 @pytest.mark.parametrize("shared_cluster", ["volcano"], indirect=True)
-def test_ranks_with_only_claims_start_one_by_one_and_doctor_says_so(cluster):
+def test_ranks_with_only_claims_start_together_and_doctor_warns_of_older_volcanoes(cluster):
     cluster.use_nodes(GPU_NODES[0])
     with GuidePeak(cluster, GPU_NODES, Supply.ONLY_CLAIMS, "volcano") as peak:
         peak.train()
-        eventually(peak.ranks, lambda ranks: len(ranks) == 1)
-        assert "no requests one by one" in cluster.report("doctor")
+        eventually(lambda: cluster.nodes_of("train"), [None, None].__eq__)
+        consistently(peak.ranks, lambda ranks: not ranks, for_s=10)
+        assert "Before 1.16.1, Volcano may start" in cluster.report("doctor")
 
         cluster.use_nodes(*GPU_NODES)
 

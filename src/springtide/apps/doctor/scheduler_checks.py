@@ -50,8 +50,8 @@ def check_volcano_claims(
         )
     if alone := sorted({workload_name(pod) for pod in pods if is_backfilled_with_claims(pod)}):
         notes.append(
-            "Volcano starts pods with claims and no requests one by one, on any node with room. "
-            f"To start {join_truncated(alone)} as a gang on its previous nodes, request some CPU."
+            "Before 1.16.1, Volcano may start pods with claims and no requests one by one, on any "
+            f"node with room. To start {join_truncated(alone)} as a gang there, request some CPU."
         )
     backing = Demands(decoded.device_objects).without_plugin(decoded.nodes)
     pending = {workload_name(pod): pod.spec for pod in pods if not pod.node_name}

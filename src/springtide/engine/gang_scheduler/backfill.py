@@ -5,5 +5,8 @@ from springtide.model.pod import Pod
 
 
 def is_backfilled_with_claims(pod: Pod) -> bool:
-    """Such a pod must not be held back for its gang: its claims would stay reserved for good."""
+    """Such a pod must not be held back for its gang: its claims would stay reserved for good.
+
+    Volcano 1.15.4 and 1.16.1 allocate it like any other pod, but a call does not show the version.
+    """
     return bool(pod.spec.device_claims) and requests_nothing(pod.spec)
