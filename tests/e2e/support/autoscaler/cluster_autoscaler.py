@@ -38,6 +38,8 @@ def start_cluster_autoscaler(
         f"--kubeconfig={plane.kubeconfig('admin')}",
         f"--address={address}",
         "--leader-elect=false",
+        # Otherwise it does nothing while a node lacks the CSINode that a real kubelet creates.
+        "--enable-csi-node-aware-scheduling=false",
         *flags,
     ]
     environ = configure_kwok_provider(plane, templates, label=label, max_size=max_size, **nodes)
