@@ -327,3 +327,12 @@ def test_after_an_uninstall_no_pod_is_untracked(pool):
 
     eventually(pool.untracked, [].__eq__)
     assert counts(pool.finish()) == (2, 0)
+
+
+def test_after_a_rollback_no_pod_is_untracked(pool, tmp_path):
+    pool.train_job()
+    kill_before_the_evictions(pool)
+    pool.end_peak()
+
+    with pool.bed.rolled_back(tmp_path, once=lambda: not pool.untracked()):
+        assert counts(pool.finish()) == (2, 0)

@@ -181,3 +181,15 @@ def test_after_an_uninstall_no_ray_job_is_suspended(pool):
 
     assert not is_marked(pool)
     assert not pool.stored()["spec"].get("suspend")
+
+
+def test_after_a_rollback_no_ray_job_is_suspended(pool, tmp_path):
+    train_ray_job(pool)
+    held = pool.bed.proxy.hold(SUSPENDED)
+    pool.serve(1)
+    pool.bed.kill_at(held)
+
+    with pool.bed.rolled_back(tmp_path, once=lambda: not is_marked(pool)):
+        pool.end_peak()
+        eventually(pool.places, pool.home.__eq__)
+        wait_until_ray_runs(pool)

@@ -161,6 +161,21 @@ def test_cleanup_undoes_the_move_of_a_scheduler_that_is_gone(pool, is_ready):
     pool.bed.kubelets.loading = set()
 
 
+@pytest.mark.parametrize("is_ready", [False, True])
+def test_after_a_rollback_no_move_is_unfinished(pool, is_ready, tmp_path):
+    before = strand(pool)
+    with never_fewer_endpoints(pool.plane, pool.name, 2):
+        pool.bed.kubelets.loading = set() if is_ready else {pool.name}
+        held = pool.bed.proxy.hold(WRITES["bind"])
+        pool.bed.start()
+        pool.bed.kill_at(held)
+        eventually(lambda: running_successors(pool))
+
+        with pool.bed.rolled_back(tmp_path, once=lambda: not successors(pool)):
+            consistently(lambda: names(pool), before.__eq__, for_s=2)
+    pool.bed.kubelets.loading = set()
+
+
 def test_a_replica_with_a_resource_claim_moves(pool):
     api, driver, plain = "/apis/resource.k8s.io/v1", "gpu.nvidia.com", pool.template
 

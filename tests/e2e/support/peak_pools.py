@@ -1,7 +1,6 @@
 """One peak of inference against one training job, with `gang run` under the chart's permissions."""
 
 import signal
-import sys
 from contextlib import contextmanager
 from itertools import count
 
@@ -11,6 +10,7 @@ from springtide.base.annotations import UNTRACKED_LABEL
 from springtide.wire.k8s.controllers.kind import COMPLETION_INDEX
 from tests.e2e.support.bulk import NODE_GRACE_S, metrics
 from tests.e2e.support.commands import PlaneOptions
+from tests.e2e.support.extender_process import EXECUTABLE
 from tests.e2e.support.intercepting_proxy import intercepting_proxy
 from tests.e2e.support.npu_cluster import EXAMPLE
 from tests.e2e.support.rbac import grant
@@ -20,6 +20,7 @@ from tests.support.fakes.kubernetes.behavior import EXIT_CODE, STOP_S
 from tests.support.fakes.list_server import kubeconfig
 from tests.support.harness.polling import consistently, eventually
 from tests.support.harness.ports import free_port
+from tests.support.releases import previous_release
 
 OPTIONS = PlaneOptions(has_controllers=True, grace_s=NODE_GRACE_S, users=USERS)
 RETURN_S_MAX = 10
@@ -52,10 +53,25 @@ class PeakBed:
         self.is_running = False
 
     def start(self):
-        flags = [f"--address=127.0.0.1:{self._port}", f"--kubeconfig={self._kubeconfig}"]
-        flags.append(f"--move-replicas={str(self.moves_replicas).lower()}")
-        command = [sys.executable, "-m", "springtide", "gang", "run", "--leader-elect=false"]
-        self.plane.processes.start("gang", [*command, *flags])
+        self._run(EXECUTABLE, f"--move-replicas={str(self.moves_replicas).lower()}")
+
+    @contextmanager
+    def rolled_back(self, folder, *, once):
+        """Take the steps of a rollback, whose wait ends `once` that holds. No scheduler runs yet."""
+        self._run(EXECUTABLE, "--preempt=false", "--reclaim=false")
+        eventually(once)
+        self.plane.stop("gang")
+        self._run(previous_release(folder).executable)
+        try:
+            yield
+        finally:
+            self.plane.stop("gang")
+            self.is_running = False
+
+    def _run(self, executable, *flags):
+        flags += (f"--address=127.0.0.1:{self._port}", f"--kubeconfig={self._kubeconfig}")
+        command = [executable, "gang", "run", "--leader-elect=false", *flags]
+        self.plane.processes.start("gang", command)
         self.plane.processes.wait_until(self._leads, "leading", name="gang", timeout_s=90)
         self.is_running = True
 

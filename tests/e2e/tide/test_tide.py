@@ -50,3 +50,13 @@ def test_previous_release_is_upgraded_in_the_middle_of_a_tide(can_buy, moment, t
     scenario = Scenario(can_buy=can_buy, has_hold=not can_buy, is_upgraded=True, moment=moment)
 
     assert broken_promises(scenario, tmp_path) == {}
+
+
+@pytest.mark.soak
+@pytest.mark.parametrize("can_buy", [False, True], ids=["eviction", "purchase"])
+def test_previous_release_takes_over_again_in_the_middle_of_a_peak(can_buy, tmp_path):
+    scenario = Scenario(
+        can_buy=can_buy, has_hold=not can_buy, is_rolled_back=True, moment=Moment.MAKING_ROOM
+    )
+
+    assert broken_promises(scenario, tmp_path) == {}

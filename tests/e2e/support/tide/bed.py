@@ -8,7 +8,7 @@ import os
 import shutil
 import signal
 import subprocess
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -17,6 +17,7 @@ from pathlib import Path
 import pytest
 import yaml
 
+from springtide.base.annotations import UNTRACKED_LABEL
 from tests.e2e.support.autoscaler.addons import addon, start_kwok
 from tests.e2e.support.autoscaler.cluster_autoscaler import register_nodes_like_a_kubelet
 from tests.e2e.support.commands import Object, PlaneOptions
@@ -57,10 +58,11 @@ class Bed(FullStack):
         super().__init__(cluster.plane, folder)
         self.cluster = cluster
         self.scenario = scenario
-        self._release = CURRENT
-        if scenario.is_upgraded:
+        self._first = CURRENT
+        if scenario.is_upgraded or scenario.is_rolled_back:
             (folder / "previous").mkdir()
-            self._release = previous_release(folder / "previous")
+            self._first = previous_release(folder / "previous")
+        self._release = self._first
         # Replicas have fixed ports, so tides that run side by side need addresses of their own.
         subnet = 100 + os.getpid() % 150
         self.llm = _Inference(self, StackIdentity(name=INFERENCE), subnet=subnet)
@@ -101,17 +103,27 @@ class Bed(FullStack):
 
     def upgrade(self) -> None:
         """Replace all servers at once, with the guide's command."""
-        self._release = CURRENT
+        values = ("--reset-then-reuse-values", "--set=image.tag=upgraded")
+        self._replace(CURRENT, SERVERS, "upgrade", "springtide", CHART, *values)
+
+    def roll_back(self) -> None:
+        """Return to the first revision, with the guide's steps."""
+        values = "--set=gang.preempt=false,gang.reclaim=false,gang.moveReplicas=false"
+        self._replace(CURRENT, ["gang"], "upgrade", "springtide", CHART, "--reuse-values", values)
+        eventually(lambda: not self.kubectl("get", "pods", "-A", "-l", UNTRACKED_LABEL, "-o=name"))
+        self._replace(self._first, SERVERS, "rollback", "springtide", "1")
+
+    def _replace(self, release: Checkout, servers: Sequence[str], *helm_arguments: object) -> None:
+        self._release = release
         with ThreadPoolExecutor() as pool:
-            list(pool.map(partial(self.kill, sig=signal.SIGTERM), SERVERS))
-            old = {self._pod(server)["metadata"]["name"] for server in SERVERS}
-            values = ("--reset-then-reuse-values", "--set=image.tag=upgraded")
-            self.cluster.helm("upgrade", "springtide", CHART, *values)
+            list(pool.map(partial(self.kill, sig=signal.SIGTERM), servers))
+            old = {self._pod(server)["metadata"]["name"] for server in servers}
+            self.cluster.helm(*helm_arguments)
             eventually(
                 lambda: self.cluster.get(f"{self.cluster.core}/pods")["items"],
                 lambda pods: old.isdisjoint(pod["metadata"]["name"] for pod in pods),
             )
-            list(pool.map(self.start, SERVERS))
+            list(pool.map(self.start, servers))
 
     def write(self, name: str, document: Object) -> str:
         path = self.folder / f"{name}.json"

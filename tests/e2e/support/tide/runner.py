@@ -82,6 +82,8 @@ class _Tide:
         self._ask(TRAINING, f"--filename={job}", _purchase(ranks))
         bed.kubectl("apply", "-f", job)
         self._wait_for(ranks, Kind.POD_READY, TRAINING)
+        if self._scenario.is_rolled_back:
+            bed.upgrade()
 
     def peak(self) -> None:
         llm, scenario = self._bed.llm, self._scenario
@@ -164,6 +166,8 @@ class _Tide:
             self._history.add(Kind.SERVER_READY, server)
         if self._scenario.is_upgraded:
             self._bed.upgrade()
+        if self._scenario.is_rolled_back:
+            self._bed.roll_back()
         self._bed.kubectl("scale", f"deployment/{SHARING}", "--replicas=2")
 
     def _try_scale_down(self) -> None:

@@ -37,8 +37,10 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True):
     killed: str = ""
     is_upgraded: bool = False
     """Whether the chart and its servers begin as the previous release."""
+    is_rolled_back: bool = False
+    """Whether they begin so, are upgraded before the peak, and return to that release."""
     moment: Moment = Moment.PEAK
-    """When that server is killed or the chart is upgraded, and a second pod asks for a shared card."""
+    """When that server is killed or the release changes, and a second pod asks for a shared card."""
 
     @property
     def peak_nodes(self) -> int:
