@@ -226,6 +226,8 @@ class Progress:
         return any(self._is_schedulable(pod, free) for pod in pods if "nodeName" not in pod["spec"])
 
     def _is_schedulable(self, pod: Object, free_gpus: int) -> bool:
+        if pod["spec"].get("schedulingGates"):
+            return False
         is_refused = bool(condition(pod, "PodScheduled"))
         if self._life.late == "claim" and self.lacks_object:
             return not is_refused
@@ -314,6 +316,9 @@ class Progress:
         leader = self.objects["Pod"].get(f"{NAME}-{group}")
         if leader is None:
             return True
+        # A new leader has a gate until the old worker is gone.
+        if leader["spec"].get("schedulingGates"):
+            return f"{NAME}-{group}-1" not in self.objects["Pod"]
         if is_terminating(leader) or (self._life.variant == "LeaderReady" and not is_up(leader)):
             return False
         return f"{NAME}-{group}-1" not in self.objects["Pod"]

@@ -18,7 +18,7 @@ from springtide.model.overlay import Overlay
 from springtide.model.own_pods import PART_OF_LABEL
 from springtide.model.pod import Pod
 from springtide.model.step import Delay, DelayKind, Stall, Step
-from springtide.model.timeline import Fact
+from springtide.model.timeline import Fact, due
 from springtide.state.pod_owners import workload_name
 from springtide.state.queues.admission import VOLCANO_GATE, AdmittedState
 from springtide.state.timeline.actors import Actors
@@ -28,6 +28,8 @@ from springtide.state.timeline.room import Room
 
 _APPLICATION_LABELS: Final = (PART_OF_LABEL, "app.kubernetes.io/instance")
 _ENDING_KINDS: Final = frozenset({"Job", "Workflow"})
+_REPLACEMENT_GATE: Final = "leaderworkerset.sigs.k8s.io/group-replacement"
+"""Holds a new leader until the pods of the group that it replaces are gone."""
 
 _Tie = tuple[str, str]
 """What pods of one namespace have in common if they may be released together, or in turn."""
@@ -67,6 +69,10 @@ class GateSteps:
         if not excuse.reason:
             # A reason may have ended a moment ago.
             changes = [*excuse.changes, *self._room.facts(_without_gates(pod))]
+            if _REPLACEMENT_GATE in gates:
+                # No trace is left of when the old pods ended. Their grace period is like this pod's.
+                ended_s = min(created_s + (pod.grace_s or 0), self._timelines.now_s)
+                changes.append(due(Step.UNGATE.stage, ended_s))
             domain, has_domain, _ = gates[0].partition("/")
             actor = f"the controller of {domain}" if has_domain else "the gate's controller"
             step = self._actors.judge(
@@ -130,6 +136,8 @@ def _earlier_pod(relatives: Sequence[Pod]) -> str:
     for pod in relatives:
         if pod.spec.scheduling_gates:
             continue
+        if pod.is_terminating:
+            return f"pod {pod.name} is still terminating"
         if not is_ready(pod):
             return f"pod {pod.name} is not ready"
         if pod.owner is None or pod.owner.kind in _ENDING_KINDS:

@@ -107,6 +107,21 @@ def test_ordered_start_is_stuck_only_once_its_turn_has_long_come(why, owner, sta
     assert expected in why([gated(), first], "job/w")[1]
 
 
+def test_gate_may_wait_for_a_related_pod_to_terminate(why):
+    old = life.pod("old", CLIQUE, at(-300), status=life.running(at(-300)), labels=GANG)
+    old["metadata"]["deletionTimestamp"] = at(30)
+
+    assert "perhaps because pod old is still terminating" in why([gated(), old], "job/w")[1]
+
+
+@pytest.mark.parametrize(("minutes", "is_stuck"), [(30, False), (74, False), (76, True)])
+def test_new_leader_is_stuck_only_long_after_the_old_group_must_have_ended(why, minutes, is_stuck):
+    leader = gated(minutes, gates=["leaderworkerset.sigs.k8s.io/group-replacement"])
+    leader = with_spec(leader, terminationGracePeriodSeconds=3600)
+
+    assert ("is stuck" in why([leader], "job/w")[1]) == is_stuck
+
+
 @pytest.mark.parametrize(("minutes", "is_stuck"), [(14, False), (16, True)])
 def test_room_that_has_just_come_restarts_the_clock(why, minutes, is_stuck):
     holder = life.pod("holder", None, status=life.finished(at(-300), at(-minutes), 0))
