@@ -22,11 +22,6 @@ PODS = "/api/v1/namespaces/ml/pods"
 QUOTAS = "/api/v1/namespaces/ml/resourcequotas"
 SETTINGS = {
     "resources": {"deviceClassMappings": [{"name": "gpus", "deviceClassNames": [dra.DRIVER]}]},
-    "featureGates": {
-        "VisibilityOnDemand": False,
-        "DynamicResourceAllocation": True,
-        "DRAExtendedResources": True,
-    },
 }
 CONTROLLERS = (
     "--controllers=job-controller,node-lifecycle-controller,resourceclaim-controller,"
