@@ -134,7 +134,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: springtide-extender}
       containers:
         - name: extender
-          image: "springtide:0.7.0"
+          image: "springtide:0.8.0"
           imagePullPolicy: IfNotPresent
           args: ["extender","--config=/config/extender.yaml"]
           env:

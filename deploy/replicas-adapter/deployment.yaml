@@ -112,7 +112,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: springtide-replicas-adapter}
       containers:
         - name: adapter
-          image: "springtide:0.7.0"
+          image: "springtide:0.8.0"
           imagePullPolicy: IfNotPresent
           args: ["replicas","adapter","--config=/config/adapter.yaml"]
           env:

@@ -112,7 +112,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: springtide-replicas-guard}
       containers:
         - name: guard
-          image: "springtide:0.7.0"
+          image: "springtide:0.8.0"
           imagePullPolicy: IfNotPresent
           args: ["replicas","guard","--config=/config/guard.yaml"]
           env:

@@ -114,7 +114,7 @@ spec:
             matchLabels: {app.kubernetes.io/name: springtide-simulation}
       containers:
         - name: simulation
-          image: "springtide:0.7.0"
+          image: "springtide:0.8.0"
           imagePullPolicy: IfNotPresent
           args: ["extender","--simulation-only","--config=/config/simulation.yaml"]
           env:

@@ -6,4 +6,4 @@ import contracts in `pyproject.toml` enforce the layers.
 
 __all__ = ["__version__"]
 
-__version__ = "0.7.0"
+__version__ = "0.8.0"

@@ -30,6 +30,11 @@ from tests.compat.harness.stored_clusters import stored_objects, without_fields
 OBSERVING = "springtide.io/observing"
 PROXY_CONFIGURATION = "springtide.io/proxy-configuration"
 PROXY_PORTS = "springtide.io/proxy-ports"
+MARKED_KINDS = (
+    api_object("karpenter.sh/v1", "NodeClaim", "any"),
+    api_object("cluster.x-k8s.io/v1beta2", "Machine", "any", "t"),
+)
+"""The fake has no discovery, so for `cleanup` it must serve every kind that may have a mark."""
 
 
 def stored_items(name):
@@ -218,10 +223,7 @@ def avoided_cards(sources):
 def cleanup(sources):
     """With a status or a Lease, it would first wait for the server to stop."""
     items = without(stored_objects(FIXTURES, "companion"), COMPANION_STATUS)
-    # The fake has no discovery, so it must serve every kind that may have a mark.
-    items.append(api_object("karpenter.sh/v1", "NodeClaim", "any"))
-    items.append(api_object("cluster.x-k8s.io/v1beta2", "Machine", "any", "t"))
-    cluster = sources.cluster([*items, unmarked_copy(items)])
+    cluster = sources.cluster([*items, *MARKED_KINDS, unmarked_copy(items)])
 
     def what_is_left(done):
         labels = [pod["metadata"]["labels"] for pod in cluster.all("Pod")]

@@ -34,6 +34,8 @@ def main() -> None:
             if not check_suites(runner, earlier):
                 sys.exit("The code breaks an earlier release: mend the failures above first.")
             record_stored(runner, release)
+    # A job may run only once in a workspace.
+    with open_workspace() as workspace:
         record_interface(workspace)
 
 

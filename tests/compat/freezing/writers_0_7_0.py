@@ -26,6 +26,7 @@ FIXTURES = fixtures_of("0.7.0")
 CHAT = writers_0_6_0.FIXTURES / "inputs/chat.yaml"
 TARGET_LOAD = "--server vllm --target-load 2 --min 1 --max 8"
 CARD_MIB = 20000
+DRAIN_FLAGS = ("--scale-down-in-companion-mode", "--scale-down-gpu-utilization-threshold=0.5")
 
 
 def write_injected(workspace, path):
@@ -90,27 +91,30 @@ def shared_node(name, *shares_mib, is_drifted=False):
     return items
 
 
+def node_pool(budget):
+    types = {"key": "node.kubernetes.io/instance-type", "operator": "In", "values": ["g5.xlarge"]}
+    reference = {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"}
+    spec = {
+        "template": {"spec": {"nodeClassRef": reference, "requirements": [types]}},
+        "disruption": {"budgets": [budget]},
+    }
+    return api_object("karpenter.sh/v1", "NodePool", "gpu", spec=spec)
+
+
 def write_drains(workspace, path):
     """A companion with drains may disrupt no node.
 
     The pods of `drifted` fit on the others, but each node is 60% full, which is above the threshold.
     """
-    types = {"key": "node.kubernetes.io/instance-type", "operator": "In", "values": ["g5.xlarge"]}
-    reference = {"group": "karpenter.k8s.aws", "kind": "EC2NodeClass", "name": "default"}
-    spec = {
-        "template": {"spec": {"nodeClassRef": reference, "requirements": [types]}},
-        "disruption": {"budgets": [{"nodes": "0"}]},
-    }
     items = [
-        api_object("karpenter.sh/v1", "NodePool", "gpu", spec=spec),
+        node_pool({"nodes": "0"}),
         *shared_node("drifted", 6000, 6000, is_drifted=True),
         *shared_node("first", 12000),
         *shared_node("second", 12000),
     ]
-    flags = ["--scale-down-in-companion-mode", "--scale-down-gpu-utilization-threshold=0.5"]
     with (
         fake_cluster(workspace, items) as cluster,
-        run_companion(workspace, cluster, "karpenter", *flags),
+        run_companion(workspace, cluster, "karpenter", *DRAIN_FLAGS),
     ):
         for text in ("driftedNodes", 'scaleDown\\":{'):
             wait_for_text(cluster, "ConfigMap", COMPANION_STATUS, text)

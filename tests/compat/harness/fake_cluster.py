@@ -58,6 +58,7 @@ class FakeCluster:
         self.kubeconfig = None
         self.is_open = True
         self.forbidden_plurals = set()
+        self.before_first_eviction = None
         self.changed = threading.Condition()
         self._objects = {}
         # Every version of every object. A resource version is a length of this list.
@@ -162,6 +163,8 @@ class FakeCluster:
             return failure(404, "NotFound")
         if method == "GET":
             return 200, old
+        if subresource == "eviction" and self.before_first_eviction is None:
+            self.before_first_eviction = self.all()
         if method == "DELETE" or subresource == "eviction":
             return 200, self.delete(old)
         if subresource == "binding":

@@ -5,6 +5,7 @@
 - `write`: three members in the store of CONFIG end without a drain while member 3 holds state.
   This makes the stored data.
 - `read`: one member joins what that left.
+- `failing`: one member joins, and prints whether `chat-1` is failing.
 """
 
 import asyncio
@@ -235,8 +236,18 @@ async def read(stack):
     )
 
 
+async def failing(stack):
+    controller = (await member(stack, 0, ready=lambda: True)).controller
+
+    def peers():
+        return [each for each in controller.select("chat", "all") if each.name == "chat-1"]
+
+    await until("a member of the release is seen", peers)
+    print(peers()[0].is_failing)
+
+
 async def main():
-    modes = {"memory": memory, "serve": serve, "write": write, "read": read}
+    modes = {"memory": memory, "serve": serve, "write": write, "read": read, "failing": failing}
     async with AsyncExitStack() as stack:
         await modes[mode](stack)
 

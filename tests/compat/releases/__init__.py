@@ -10,6 +10,7 @@ from tests.compat.releases import (
     v0_5_0,
     v0_6_0,
     v0_7_0,
+    v0_8_0,
 )
 
 RELEASES = (
@@ -22,4 +23,5 @@ RELEASES = (
     v0_5_0.RELEASE,
     v0_6_0.RELEASE,
     v0_7_0.RELEASE,
+    v0_8_0.RELEASE,
 )
