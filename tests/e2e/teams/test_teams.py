@@ -3,6 +3,7 @@
 import pytest
 
 from springtide.base.kueue_keys import QUEUE_LABEL
+from springtide.model.deletion_costs import COST_ANNOTATION
 from tests.e2e.support.helm_cluster import doctor
 from tests.e2e.support.intercepting_proxy import RequestMatcher
 from tests.e2e.support.kueue import GROUP
@@ -73,12 +74,19 @@ def play_with_a_kill(pool, replicas, matcher):
     settle_fairly(pool, replicas)
 
 
+def has_cost(pod):
+    return COST_ANNOTATION in pod["metadata"].get("annotations", {})
+
+
 def test_the_guide_can_be_followed_and_doctor_finds_no_trap(bed, tmp_path_factory):
     pool = TeamPool(bed)
     _, page = GUIDE.read_text("utf-8").split("## 1. ")
     steps, undo = page.split("## Undo the steps")
+    peak, ebb = steps.split("Then end the peak")
 
-    run_recipe(bed, steps, tmp_path_factory.mktemp("steps"), lambda: None, repeat_s=60)
+    run_recipe(bed, peak, tmp_path_factory.mktemp("peak"), lambda: None, repeat_s=60)
+    eventually(lambda: all(map(has_cost, pool.running("serving"))))
+    run_recipe(bed, ebb, tmp_path_factory.mktemp("ebb"), lambda: None, repeat_s=60)
 
     settle_fairly(pool, 2)
     assert doctor(bed.plane) == []
