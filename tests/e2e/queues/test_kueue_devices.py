@@ -97,7 +97,6 @@ def test_why_agrees_with_kueue_on_a_claim_and_on_a_backed_job(plane, capsys):
         timeout_s=WAIT_S,
     )
     expected = [
-        (job("only-limits", "q"), "Never"),
         (claiming("claim", "q"), "StartsNow"),
         (backed("backed", "q"), "StartsNow"),
         (claiming("second-claim", "q"), "WaitsForQuota"),

@@ -258,7 +258,7 @@ class KueueDecisions:
         # What Kueue has said may no longer hold once a queue is changed.
         if self._objects.has_changes:
             workload = replace(workload, message="")
-        charged = self.queues.with_devices(workload, queue)
+        charged = self.queues.with_devices(workload)
         if isinstance(charged, Hold):
             return charged
         return Entry(charged, queue, may_preempt=queue.preempts and self._may_preempt(workload))

@@ -1,7 +1,6 @@
 """What Kueue charges for DRA devices under its `deviceClassMappings`, as in its package `dra`."""
 
 from collections import Counter
-from collections.abc import Collection
 from functools import cache
 
 from springtide.base.quantity import NANO, Quantity
@@ -29,16 +28,15 @@ class DeviceCharges:
         self._lacks_classes = not (has_all_classes or objects.classes)
         self.requests = cache(self._requests)
 
-    def unmapped(self, spec: PodSpec, quotas: Collection[str]) -> Hold | None:
-        """Return why a pod with only limits gets no quota, if its requests would be mapped to some."""
+    def unmapped(self, spec: PodSpec) -> Hold | None:
+        """Return a hold if the charge for a pod with only limits depends on Kueue's version."""
         mapped = self._mapped_resources(spec)
         if isinstance(mapped, Hold):
             return None
         for name, resource in mapped.items():
-            if resource in quotas and name not in quotas:
-                return never(
-                    f"its queue has no quota for {name}, which Kueue charges as {resource} only if "
-                    "it is under requests",
+            if resource != name:
+                return unknown(
+                    f"before 0.19.10, Kueue charges {name} as {resource} only if it is under requests",
                     f"Repeat the limit of {name} under requests.",
                 )
         return None
@@ -132,7 +130,7 @@ class DeviceCharges:
 
 
 def requests_devices(template: ManifestTemplate) -> bool:
-    """Return whether Kueue looks for DRA devices in a template. It does not read the limits."""
+    """Return whether every version of Kueue looks for DRA devices in a template."""
     spec = spec_field(template)
     containers = (*spec["initContainers"].entries(), *spec["containers"].entries())
     names = (name for item in containers for name in item["resources"]["requests"].mapping())

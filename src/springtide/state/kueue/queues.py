@@ -61,14 +61,13 @@ class KueueQueues:
         self.stopped = cache(self._stopped)
         self.blind_spot = cache(self._blind_spot)
 
-    def with_devices(self, workload: Workload, queue: QueueState) -> Workload | Hold:
+    def with_devices(self, workload: Workload) -> Workload | Hold:
         """Return a Workload with what Kueue charges for its DRA devices, or why Kueue refuses them.
 
         A charge that is not known is left to `request_doubt`.
         """
         if workload.has_only_limits:
-            quotas = {resource for _, resource in queue.spec.quotas}
-            holds = (self._devices.unmapped(item.spec, quotas) for item in workload.pod_sets)
+            holds = (self._devices.unmapped(item.spec) for item in workload.pod_sets)
             return next(filter(None, holds), workload)
         pod_sets = list(workload.pod_sets)
         for index, pod_set in enumerate(pod_sets):

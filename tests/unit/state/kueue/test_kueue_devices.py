@@ -71,12 +71,13 @@ def test_job_is_unknown_without_the_configuration(decide, new, resource):
 @pytest.mark.parametrize(
     ("objects", "state", "remedy"),
     [
-        ([mappings(), quota(2)], NEVER, f"Repeat the limit of {GPU} under requests."),
-        ([mappings(), quota(2, GPU)], ADMITTED, ""),
+        ([mappings(), quota(2)], UNKNOWN, f"Repeat the limit of {GPU} under requests."),
+        ([mappings(), quota(2, GPU)], UNKNOWN, f"Repeat the limit of {GPU} under requests."),
+        ([mappings(name=GPU), quota(2, GPU)], ADMITTED, ""),
         ([quota(2, GPU)], ADMITTED, ""),
     ],
 )
-def test_limit_without_a_request_is_not_mapped(decide, objects, state, remedy):
+def test_limit_without_a_request_is_unknown_if_a_mapping_renames_it(decide, objects, state, remedy):
     admission = decide(*objects, CLASS, job("j", "q", 1, 2))["j"]
 
     assert (admission.state, admission.remedy) == (state, remedy)
