@@ -6,6 +6,7 @@ import os
 from tests.e2e.support.extender_process import shared_gpu_pod
 from tests.e2e.support.objects import PODS
 from tests.support.harness.polling import eventually
+from tests.support.harness.ports import free_port
 
 HAMI, CHART = os.environ.get("HAMI_SCHEDULER"), os.environ.get("HAMI_CHART")
 NAME = "hami-scheduler"
@@ -14,7 +15,10 @@ NAME = "hami-scheduler"
 def install_hami(cluster):
     """Install the chart on a control plane with controllers, and run its scheduler and webhook."""
     # A busy machine would cost the scheduler its lease.
-    cluster.helm("install", "hami", CHART, "--no-hooks", "--set=scheduler.leaderElect=false")
+    values = ["--set=scheduler.leaderElect=false"]
+    # This port has no name in the pod, so `run_pod` does not move it.
+    values.append(f"--set=scheduler.extenderPort={free_port()}")
+    cluster.helm("install", "hami", CHART, "--no-hooks", *values)
     issue_certificate(cluster)
     pods = f"{cluster.core}/pods?labelSelector=app.kubernetes.io/component={NAME}"
     (pod,) = eventually(lambda: cluster.get(pods)["items"], bool)
