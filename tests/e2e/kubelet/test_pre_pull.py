@@ -166,11 +166,11 @@ def test_a_waiting_job_gets_its_image_and_marks_the_replicas_in_its_way(planes, 
 
         assert wait_for_image(plane, image) == sizes[image]
         eventually(lambda: items(plane, f"{team}/pods", PULL_LABEL), lambda pods: not pods)
-        assert all(costs())
+        (in_the_way,) = eventually(costs, all)
         assert "PrePull" not in str(items(plane, f"{team}/events"))
 
         plane.request("DELETE", f"{team}/pods/train")
-        eventually(costs, lambda values: values == [None])
+        eventually(costs, lambda values: int(values[0]) > int(in_the_way))
         assert plane.processes.stop("gang") == 0
 
 
