@@ -44,7 +44,8 @@ async def run_worker(module: str, chunks: Iterable[bytes], *, time_s_max: float)
     finally:
         if process.returncode is None:
             process.kill()
-            await process.wait()
+            # Only reading to the end closes the pipe.
+            await process.communicate()
     if code:
         raise WorkerError(f"The worker process exited with code {code}.")
     return output

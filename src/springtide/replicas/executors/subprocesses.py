@@ -39,7 +39,8 @@ async def run(
     On timeout, kills its process group and raises OutcomeUnknownError.
     """
     try:
-        process = await asyncio.create_subprocess_exec(
+        process, output = await asyncio.get_running_loop().subprocess_exec(
+            _Output,
             *command,
             stdin=asyncio.subprocess.DEVNULL,
             stdout=asyncio.subprocess.PIPE,
@@ -53,28 +54,36 @@ async def run(
         raise ActionFailedError(f"{command[0]} cannot be run: {why}. Correct its path.") from error
     try:
         async with asyncio.timeout(timeout_s):
-            return await _communicate(process)
+            await output.ended.wait()
     except TimeoutError as error:
         raise OutcomeUnknownError(
             f"{command[0]} timed out after {timeout_s:g} s and was killed."
         ) from error
     finally:
-        if process.returncode is None:
+        if process.get_returncode() is None:
             with suppress(ProcessLookupError):
-                os.killpg(process.pid, signal.SIGKILL)
-            await process.wait()
+                os.killpg(process.get_pid(), signal.SIGKILL)
+            # A child that has left the group would keep the pipes open.
+            process.close()
+            await output.ended.wait()
+    code = process.get_returncode()
+    assert code is not None
+    return CompletedCommand(code=code, stdout=output.data[1], stderr=output.data[2])
 
 
-async def _communicate(process: asyncio.subprocess.Process) -> CompletedCommand:
-    assert process.stdout is not None
-    assert process.stderr is not None
-    stdout, stderr = await asyncio.gather(_read(process.stdout), _read(process.stderr))
-    return CompletedCommand(code=await process.wait(), stdout=stdout, stderr=stderr)
+class _Output(asyncio.SubprocessProtocol):
+    """Keeps the start of each stream, until the command has exited and both streams have ended."""
 
+    def __init__(self) -> None:
+        self.data = {1: b"", 2: b""}
+        self.ended = asyncio.Event()
 
-async def _read(stream: asyncio.StreamReader) -> bytes:
-    """Read to the end, discarding output beyond the limit."""
-    data = bytearray()
-    while chunk := await stream.read(1 << 16):
-        data += chunk[: OUTPUT_BYTES_MAX - len(data)]
-    return bytes(data)
+    def connection_made(self, transport: asyncio.BaseTransport) -> None:
+        self._transport = transport
+
+    def pipe_data_received(self, fd: int, data: bytes) -> None:
+        self.data[fd] += data[: OUTPUT_BYTES_MAX - len(self.data[fd])]
+
+    def connection_lost(self, exc: Exception | None) -> None:
+        self._transport.close()
+        self.ended.set()

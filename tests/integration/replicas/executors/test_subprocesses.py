@@ -2,8 +2,10 @@
 
 import asyncio
 import sys
+from pathlib import Path
 
 import pytest
+import uvloop
 
 from springtide.replicas.executors import ActionFailedError, OutcomeUnknownError
 from springtide.replicas.executors.subprocesses import OUTPUT_BYTES_MAX, CompletedCommand, run
@@ -31,6 +33,26 @@ def test_missing_command_raises_action_failed() -> None:
 def test_timed_out_command_is_killed_with_its_children() -> None:
     with pytest.raises(OutcomeUnknownError, match=r"timed out after 0\.2 s"):
         run_command("sh", "-c", "sleep 60 | sleep 60", timeout_s=0.2)
+
+
+@pytest.mark.parametrize("new_loop", [asyncio.new_event_loop, uvloop.new_event_loop])
+def test_timed_out_command_leaves_no_pipe_open_although_a_child_survives(new_loop, tmp_path):
+    survive = f"setsid sh -c 'while test -d {tmp_path}/stay; do sleep 0.05; done' & sleep 60"
+
+    def open_files():
+        return len(list(Path("/dev/fd").iterdir()))
+
+    (tmp_path / "stay").mkdir()
+    with asyncio.Runner(loop_factory=new_loop) as runner:
+        # The loop opens files of its own for its first process.
+        runner.run(run(["true"], timeout_s=10.0))
+        before = open_files()
+        with pytest.raises(OutcomeUnknownError):
+            runner.run(run(["sh", "-c", survive], timeout_s=0.2))
+        after = open_files()
+        (tmp_path / "stay").rmdir()
+
+    assert after <= before
 
 
 def test_output_is_truncated_at_the_limit() -> None:
