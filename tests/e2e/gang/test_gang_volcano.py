@@ -15,9 +15,10 @@ import yaml
 from tests.e2e.support.bulk import NODE_GRACE_S, metrics
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import control_plane
-from tests.e2e.support.guide_peak import GuidePeak, Supply, nodes_of
+from tests.e2e.support.guide_peak import DRA, GuidePeak, Supply, nodes_of
 from tests.e2e.support.npu_cluster import EXAMPLE, PODS
 from tests.e2e.support.volcano_cluster import BATCH_JOBS, GPU, PARTIAL_GANG_S, USERS, VolcanoCluster
+from tests.support.builders.dra_manifests import channel_slice
 from tests.support.builders.gang_objects import api_object
 from tests.support.harness.polling import consistently, eventually
 
@@ -315,6 +316,32 @@ def test_behind_volcano_ranks_with_claims_return_but_are_not_evicted(cluster, pl
         after = peak.wait_for_ranks()
         assert nodes_of(after) == nodes_of(before)
         assert not after.items() & before.items()
+
+
+@pytest.mark.parametrize("shared_cluster", ["volcano"], indirect=True)
+def test_a_replica_with_a_claim_beside_its_gpus_starts_after_the_eviction(cluster):
+    cluster.use_nodes(*GPU_NODES[1:])
+    with GuidePeak(cluster, GPU_NODES, Supply.CHANNEL, "volcano") as peak:
+        # Volcano preempts only where the claim's device is free.
+        for node in GPU_NODES:
+            channels = channel_slice(node)
+            (first,) = channels["spec"]["devices"]
+            both = {"spec": {"devices": [first, first | {"name": "channel-1"}]}}
+            cluster.plane.patch(f"{DRA}/resourceslices/{channels['metadata']['name']}", both)
+        peak.train()
+        before = peak.wait_for_ranks()
+        cluster.use_nodes(*GPU_NODES)
+        peak.serve()
+        cluster.wait("chat", 1)
+
+        peak.scale(2)
+
+        cluster.wait("chat", 2)
+        eventually(peak.ranks, lambda ranks: not ranks)
+
+        peak.scale(0)
+
+        assert nodes_of(peak.wait_for_ranks()) == nodes_of(before)
 
 
 @pytest.mark.parametrize("shared_cluster", ["volcano"], indirect=True)

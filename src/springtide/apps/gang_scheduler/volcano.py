@@ -288,7 +288,8 @@ class VolcanoController(GangController):
                 self.start("pod_status", placed.uid, partial(clear, {"nominatedNodeName": None}))
             return self._miss(job, task)
         if node and is_pipelined:
-            return ""
+            # Volcano would never release these claims, and then never allocate them.
+            return "a pod with claims waits until it can be bound" if placed.has_claims else ""
         if bind is None:
             waiting = self.decisions.result.waiting.get(job.key)
             return waiting.message if waiting else f"job {job.key} has no plan yet"

@@ -123,6 +123,21 @@ async def test_only_the_planned_node_is_accepted_and_the_pod_is_annotated_first(
     assert {ASCEND_910, "predicate-time"} <= live.get("job-1")["metadata"]["annotations"].keys()
 
 
+@pytest.mark.parametrize(("status", "is_vetoed"), [(2, False), (4, True)])
+@pytest.mark.virtual_time
+async def test_a_pod_with_claims_is_allocated_but_never_pipelined(status, is_vetoed):
+    live = LiveGangs(GangCluster("a", resource=GPU))
+
+    async with live.running(behind_volcano=True):
+        live.submit("job", 1, {GPU: 8})
+        assert await scored(live, "job-0", "a") == ["a"]
+        pod = {"spec": {"resourceClaims": [{"name": "channel"}]}}
+        placed = task(live, "job-0", status, "a") | {"Pod": pod}
+        response = await live.post("allocateFunc", {"task": placed})
+
+    assert bool(response["errorMessage"]) == is_vetoed
+
+
 @pytest.mark.virtual_time
 async def test_volcano_cannot_bind_with_the_chips_of_an_earlier_plan():
     objects = GangCluster("a")
