@@ -13,7 +13,7 @@ had finished then. With ten pods for each node, the plugins need about 15 s, whi
 All programs share the machine's cores. So the benchmark also reports each process's CPU time for a
 pod, and a burst of 500 pods without devices, which bypass the extender.
 
-HAMi 2.10's scheduler, whose program `HAMI_SCHEDULER` names, runs each burst on a control plane of
+HAMi 2.11's scheduler, whose program `HAMI_SCHEDULER` names, runs each burst on a control plane of
 its own. Without that variable, there are no comparisons with HAMi.
 """
 
@@ -239,9 +239,12 @@ def _extender(
     config.write_text(HAMI_DEVICES)
     command = [
         scenario.executable,
-        f"--http_bind=127.0.0.1:{port}",
+        f"--extender-bind=127.0.0.1:{port}",
+        f"--http_bind=127.0.0.1:{free_port()}",
         f"--metrics-bind-address=127.0.0.1:{metrics_port}",
         f"--device-config-file={config}",
+        "--device-plugin-namespace=kube-system",
+        "--device-plugin-service-account=hami-device-plugin",
         "--kube-qps=2000",
         "--kube-burst=4000",
         *options,

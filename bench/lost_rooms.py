@@ -96,7 +96,6 @@ def _start(workload: RoomsWorkload, case: Case, contender: Contender) -> None:
     workload.route_service()
     file = workload.shell.folder / "statefulset.yaml"
     body = yaml.safe_load(file.read_text())
-    body["spec"]["replicas"] = PODS_AT_START
     pod = body["spec"]["template"]["spec"]
     (server,) = pod["containers"]
     server["env"].append({"name": "MOVE_DELAY", "value": f"{case.move_s}s"})
@@ -106,8 +105,10 @@ def _start(workload: RoomsWorkload, case: Case, contender: Contender) -> None:
         # The default grace period of 15 minutes would save a slow move by itself.
         drain_s = case.grace_s - DEFAULT_GRACE_S
         workload.run(inject.replace(" | ", f" --drain-timeout {drain_s}s | "))
+        _scale(workload, PODS_AT_START)
         return
 
+    body["spec"]["replicas"] = PODS_AT_START
     script = "sleep 5"
     if contender is Contender.WAITS:
         del server["env"]

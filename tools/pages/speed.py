@@ -23,7 +23,8 @@ SECTIONS = (
         "A live cluster",
         "live_reports",
         "The reports read a real API server with 1,000 nodes and 17,000 pods, over a line of 60 ms "
-        "and 100 Mbit/s. The fastest of three runs counts, on the worse of two generated clusters.",
+        "and 100 Mbit/s. The fastest of three runs counts, on the worse of two generated clusters. "
+        "`kubectl describe` mostly waits for the line, so a quicker processor lowers those ratios.",
         {
             "running job vs kubectl describe": "`why` for a running job, against `kubectl describe`",
             "waiting job vs kubectl describe": "The same for a waiting job",
@@ -103,7 +104,7 @@ SECTIONS = (
         "Extender beside HAMi",
         "end_to_end",
         "A burst of pods with shared GPUs arrives on a real control plane, with simulated device "
-        "plugins. The time until all pods are admitted is compared with that of HAMi 2.10's "
+        "plugins. The time until all pods are admitted is compared with that of HAMi 2.11's "
         "scheduler. A run is stopped after 120 s.",
         {
             "50 nodes, spread, speed vs HAMi": "Speed, spread over 50 nodes",
