@@ -24,7 +24,7 @@ SECTIONS = (
         "live_reports",
         "The reports read a real API server with 1,000 nodes and 17,000 pods, over a line of 60 ms "
         "and 100 Mbit/s. The fastest of three runs counts, on the worse of two generated clusters. "
-        "`kubectl describe` mostly waits for the line, so a quicker processor lowers those ratios.",
+        "`kubectl describe` mostly waits for the line, so the first two ratios are lower on a quicker processor.",
         {
             "running job vs kubectl describe": "`why` for a running job, against `kubectl describe`",
             "waiting job vs kubectl describe": "The same for a waiting job",
