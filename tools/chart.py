@@ -106,6 +106,8 @@ def plain_manifests():
 def values_schema():
     """Infer the schema from values.yaml, except where the code defines it."""
     values = yaml.safe_load((CHART / "values.yaml").read_text("utf-8"))
+    # It has no default.
+    values["extender"]["enabled"] = False
     strings = {"type": "object", "additionalProperties": {"type": "string"}}
     name = {"type": "string", "pattern": "^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$"}
     selector = closed({"matchLabels": strings, "matchExpressions": {"type": "array"}})

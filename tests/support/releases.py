@@ -5,7 +5,7 @@ from typing import Final, NamedTuple
 
 from bench.baseline import export_commit
 
-PREVIOUS: Final = "b9cffe55"
+PREVIOUS: Final = "0a510753"
 
 
 class Checkout(NamedTuple):

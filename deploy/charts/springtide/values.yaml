@@ -1,5 +1,6 @@
-# See docs/guides/install.md. Each `config` takes the fields of docs/reference/configuration, except for
-# addresses, certificates and leader election, which the chart sets.
+# See docs/guides/install.md. No component is on by default, so set `enabled: true` under at least one.
+# Each `config` takes the fields of docs/reference/configuration, except for addresses, certificates and
+# leader election, which the chart sets.
 
 image:
   # Without a tag. A published chart names its image. In a checkout, build one with `make image` and push it.
@@ -77,9 +78,10 @@ common:
   # Additional rules of the ClusterRole.
   extraRules: []
 
-# A kube-scheduler with the extender and the admission webhook. Turn it off if HAMi's chart runs them.
+# A kube-scheduler with the extender and the admission webhook, in place of HAMi's. It schedules every pod with devices.
 extender:
-  enabled: true
+  # This has no default, so that an upgrade removes a running extender only if you set false.
+  # enabled: true
   # Which new pods are refused while the webhook is down. Default: those that ask this scheduler for a device.
   # Fail: all, except in kube-system and those of this chart. Ignore: none, and device pods may then never start.
   failurePolicy: ""
@@ -199,6 +201,7 @@ replicasGuard:
 
 certificates:
   # selfSigned, certManager, or existing for your own Secrets named springtide-COMPONENT-tls.
+  # selfSigned needs Helm to read the cluster, which `helm template` and Argo CD do not.
   mode: selfSigned
   # With certManager. Default: a CA that the chart creates.
   issuerRef: {}

@@ -17,6 +17,7 @@ from tools.chart import CHART
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
 
+INSTALL = ("install", "springtide", CHART, "--set=image.repository=x,extender.enabled=true")
 GPU = "nvidia.com/gpu"
 LEASES = f"/apis/coordination.k8s.io/v1/namespaces/{NAMESPACE}/leases"
 WHOLE, SHARE = {GPU: "1"}, {GPU: "1", "nvidia.com/gpumem": "1000"}
@@ -27,7 +28,7 @@ def test_follower_admits_and_whole_gpu_pods_fill_stock_and_hami_nodes(planes):
         plane = cluster.plane
         add_stock_node(cluster, "stock", gpus=3)
         plane.create(PODS, a_pod("earlier", limits=(WHOLE,), nodeName="stock"))
-        cluster.helm("install", "springtide", CHART, "--set=image.repository=springtide")
+        cluster.helm(*INSTALL)
         hold_lease(plane)
         cluster.start("springtide-extender")
 
@@ -57,8 +58,7 @@ def test_on_the_hosts_network_only_kube_scheduler_may_bind(planes):
         helm_cluster(planes, "privileged") as cluster,
         running_fleet(cluster.plane, [gpu_node("hami", cards=1)]),
     ):
-        values = "image.repository=springtide,extender.hostNetwork=true,extender.port=9443"
-        cluster.helm("install", "springtide", CHART, f"--set={values}")
+        cluster.helm(*INSTALL, "--set=extender.hostNetwork=true,extender.port=9443")
         cluster.start("springtide-extender")
 
         cluster.plane.create(PODS, a_pod("share", limits=(SHARE,)))

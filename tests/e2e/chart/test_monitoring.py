@@ -83,9 +83,8 @@ def test_an_alert_fires_alone_after_a_delay_and_has_a_runbook(alert, tmp_path):
 
 def rendered_rules(folder, *arguments):
     values = f"--values={CHART}/ci/all-values.yaml,{CHART}/ci/executor-values.yaml"
-    text = helm(
-        "template", CHART, values, "--show-only=templates/monitoring.yaml", *arguments
-    ).stdout
+    options = "--set=certificates.mode=certManager", "--show-only=templates/monitoring.yaml"
+    text = helm("template", CHART, values, *options, *arguments).stdout
     (rules,) = (item for item in yaml.safe_load_all(text) if item["kind"] == "PrometheusRule")
     path = folder / "rendered.json"
     path.write_text(json.dumps(rules["spec"]))

@@ -19,10 +19,20 @@ from tools.chart import CHART, generated_files
 
 pytestmark = pytest.mark.e2e
 ALL = f"--values={CHART}/ci/all-values.yaml,{CHART}/ci/executor-values.yaml"
+IMAGE = "--set=image.repository=springtide"
+CERT_MANAGER = "--set=certificates.mode=certManager"
+WITHOUT_CERTIFICATE = {
+    "gang": "gang.enabled=true",
+    "autoscaler": "autoscaler.enabled=true,autoscaler.cloudProvider=placeholder",
+    "replicasExecutor": "replicasExecutor.enabled=true,replicasExecutor.workloads.a.namespace=a,"
+    "replicasExecutor.workloads.a.bounds.max=2",
+}
+WITH_CERTIFICATE = ("extender", "simulation", "replicasAdapter", "replicasGuard")
 
 
 def render(*arguments):
-    text = helm("template", "springtide", CHART, "--namespace=gpu", ALL, *arguments).stdout
+    options = "--namespace=gpu", ALL, CERT_MANAGER
+    text = helm("template", "springtide", CHART, *options, *arguments).stdout
     documents = yaml.load_all(text, yaml.CSafeLoader)
     return {(e["kind"], e["metadata"]["name"].removeprefix("springtide-")): e for e in documents}
 
@@ -42,9 +52,7 @@ GUIDE_VALUES = [
     pytest.param(match[1], match[2], id=f"{page.stem}-{index}")
     for page in [*sorted(DOCS.glob("guides/*.md")), DOCS / "reference/replicas-adapter.md"]
     for index, match in enumerate(
-        re.finditer(
-            r"```yaml\n((?:extender: .*\n)?(\w+):\n  enabled: true\n[^`]*)", page.read_text("utf-8")
-        )
+        re.finditer(r"```yaml\n((\w+):\n  enabled: true\n[^`]*)", page.read_text("utf-8"))
     )
     if match[2] in yaml.safe_load((CHART / "values.yaml").read_text("utf-8"))
 ]
@@ -54,18 +62,48 @@ GUIDE_VALUES = [
 def test_the_values_of_a_guide_install_only_its_part(values, part, tmp_path):
     (tmp_path / "values.yaml").write_text(values)
 
-    text = helm(
-        "template",
-        "springtide",
-        CHART,
-        f"--values={tmp_path}/values.yaml",
-        "--set=image.repository=springtide",
-    ).stdout
+    text = helm("template", CHART, f"--values={tmp_path}/values.yaml", IMAGE, CERT_MANAGER).stdout
 
     objects = list(yaml.load_all(text, yaml.CSafeLoader))
     (name,) = [item["metadata"]["name"] for item in objects if item["kind"] == "Deployment"]
     assert part.lower() in name.replace("-", "")
     assert "MutatingWebhookConfiguration" not in {item["kind"] for item in objects}
+
+
+def test_without_a_component_the_chart_fails_and_names_them_all():
+    result = helm("template", CHART, IMAGE, check=False)
+
+    values = yaml.safe_load((CHART / "values.yaml").read_text("utf-8"))
+    components = [key for key, value in values.items() if "resources" in value]
+    assert result.returncode
+    assert sorted(components) == sorted([*WITH_CERTIFICATE, *WITHOUT_CERTIFICATE])
+    assert all(name in result.stderr for name in components)
+
+
+@pytest.mark.parametrize(
+    "values",
+    [
+        *WITHOUT_CERTIFICATE.values(),
+        *(
+            f"{name}.enabled=true,common.hostNetwork=true,certificates.mode={mode}"
+            for name in WITH_CERTIFICATE
+            for mode in ("certManager", "existing,certificates.caBundle=CA")
+        ),
+    ],
+)
+def test_two_renderings_are_equal(values):
+    first, second = (helm("template", CHART, IMAGE, f"--set={values}").stdout for _ in range(2))
+
+    assert first.count("kind: Deployment\n") == 1
+    assert first == second
+
+
+@pytest.mark.parametrize("name", WITH_CERTIFICATE)
+def test_without_a_cluster_the_chart_invents_no_certificate(name):
+    result = helm("template", CHART, IMAGE, f"--set={name}.enabled=true", check=False)
+
+    assert result.returncode
+    assert "Set certificates.mode=certManager, or certificates.mode=existing" in result.stderr
 
 
 def test_lint_passes():
@@ -103,7 +141,7 @@ def test_lint_passes():
     ],
 )
 def test_a_wrong_value_fails_with_its_key(setting):
-    result = helm("template", CHART, ALL, f"--set={setting}", check=False)
+    result = helm("template", CHART, ALL, CERT_MANAGER, f"--set={setting}", check=False)
 
     assert result.returncode
     assert all(key in result.stderr for key in setting.partition("=")[0].split("."))
@@ -130,7 +168,7 @@ def test_kube_scheduler_leaves_exactly_the_configured_resources_to_the_extender(
 
 
 def test_cert_manager_issues_every_secret_and_injects_every_ca():
-    objects = render("--set=certificates.mode=certManager")
+    objects = render()
 
     assert "caBundle" not in str(objects)
     for kind, name, component in (
@@ -223,11 +261,10 @@ def test_a_parent_chart_can_enable_this_one(tmp_path):
     parent = {"apiVersion": "v2", "name": "all", "version": "1.0.0", "dependencies": [dependency]}
     (tmp_path / "Chart.yaml").write_text(yaml.dump(parent))
 
-    result = helm(
-        "template", tmp_path, "--set=springtide.enabled=true,springtide.image.repository=x"
-    )
+    values = "springtide.enabled=true,springtide.image.repository=x,springtide.gang.enabled=true"
+    result = helm("template", tmp_path, f"--set={values}")
 
-    assert "name: springtide-extender" in result.stdout
+    assert "name: springtide-gang" in result.stdout
 
 
 def test_openshift_assigns_the_user():
@@ -258,7 +295,7 @@ def test_the_webhook_can_be_limited_to_one_namespace():
 
 
 def test_cert_manager_gives_kube_scheduler_an_issuer_of_its_own():
-    objects = render("--set=certificates.mode=certManager,extender.hostNetwork=true")
+    objects = render("--set=extender.hostNetwork=true")
 
     issuer = objects["Certificate", "extender-client"]["spec"]["issuerRef"]["name"]
 
@@ -298,7 +335,7 @@ def test_each_executor_may_scale_only_its_workload_and_restarts_alone():
     ],
 )  # fmt: skip
 def test_a_conflict_fails_with_its_remedy(arguments, message):
-    assert message in helm("template", CHART, ALL, *arguments, check=False).stderr
+    assert message in helm("template", CHART, ALL, CERT_MANAGER, *arguments, check=False).stderr
 
 
 def placeholder_settings(*arguments):

@@ -12,9 +12,7 @@ from tools.chart import CHART, DEPLOY
 from tools.kubectl import find_kubectl
 
 INSTALL = ("install", "springtide", CHART, "--set=image.repository=springtide")
-COMPANION = (
-    "--set=extender.enabled=false,autoscaler.enabled=true,autoscaler.cloudProvider=placeholder"
-)
+COMPANION = "--set=autoscaler.enabled=true,autoscaler.cloudProvider=placeholder"
 
 
 @pytest.fixture(scope="module")

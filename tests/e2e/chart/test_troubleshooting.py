@@ -137,7 +137,7 @@ def kubectl(cluster, arguments, user="admin"):
 
 def install(cluster, *values, flags=(), check=True):
     """Install or upgrade the chart, and return Helm's error."""
-    values = (f"image.repository={IMAGE},common.replicas=1,extender.enabled=false", *values)
+    values = (f"image.repository={IMAGE},common.replicas=1", *values)
     command = ("upgrade", "--install", "springtide", CHART, f"--set={','.join(values)}")
     return cluster.helm(*command, *flags, "--no-hooks", check=check).stderr
 
@@ -236,9 +236,9 @@ def test_usage_cannot_read_prometheus(shows):
 
 
 def test_helm_asks_for_an_image(cluster):
-    error = cluster.helm("install", "springtide", CHART, check=False).stderr
+    result = cluster.helm("install", "springtide", CHART, "--set=gang.enabled=true", check=False)
 
-    assert "image.repository is required: build an image with `make image`" in error
+    assert "image.repository is required: build an image with `make image`" in result.stderr
 
 
 def test_helm_asks_for_a_cloud_provider(cluster):
@@ -289,7 +289,7 @@ def test_hami_s_scheduler_is_installed_too(cluster):
     remedy = "Keep one: with HAMi's chart, set extender.enabled=false"
     eventually(lambda: words(springtide("doctor")), lambda text: remedy in text)
 
-    install(cluster, "extender.enabled=false")
+    install(cluster, "extender.enabled=false,gang.enabled=true")
     assert "also schedules" not in springtide("doctor")
 
 

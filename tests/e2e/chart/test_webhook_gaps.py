@@ -44,8 +44,8 @@ def cluster(empty_cluster):
 
 
 def apply(cluster, *arguments, chart=CHART):
-    image = "--set=image.repository=springtide"
-    cluster.helm("upgrade", "--install", "springtide", chart, "--no-hooks", image, *arguments)
+    values = "--set=image.repository=springtide,extender.enabled=true"
+    cluster.helm("upgrade", "--install", "springtide", chart, "--no-hooks", values, *arguments)
 
 
 def pod(limits, **fields):

@@ -45,6 +45,7 @@ def run_helm_commands(cluster: ImageCluster, folder: Path, guide: str, heading: 
     text = (ROOT / "docs/guides" / guide).read_text("utf-8")
     section = text.split(f"# {heading}\n")[1].split("\n##")[0]
     commands = re.sub(r"\$?REGISTRY", "registry.invalid", "".join(HELM_COMMAND.findall(section)))
+    commands = commands.replace("COMPONENT", "extender")
     variables = {"KUBECONFIG": cluster.plane.kubeconfig("admin")}
     follow(f"```sh\n{commands}```", folder, programs=helm_path().parent, variables=variables)
 

@@ -65,7 +65,8 @@ def test_published_chart_installs_with_one_command(cluster: ImageCluster, tmp_pa
     assert result.returncode == 0, result.stdout + result.stderr
 
     with relay_to_host(cluster.node.sandbox, ("127.0.0.1", port), port):
-        cluster.helm("install", "springtide", f"oci://{owner}/charts/springtide", "--plain-http")
+        chart, values = f"oci://{owner}/charts/springtide", "--set=extender.enabled=true"
+        cluster.helm("install", "springtide", chart, values, "--plain-http")
         cluster.wait_for_rollout()
 
     images = {one["image"] for pod in cluster.pods() for one in pod["spec"]["containers"]}

@@ -109,7 +109,7 @@ def install_executor(stack):
     cluster.plane = stack.plane
     create_namespace(stack.plane)
     cluster.helm(
-        *("install", "springtide", CHART, "--set=image.repository=x,extender.enabled=false"),
+        *("install", "springtide", CHART, "--set=image.repository=x"),
         "--set=replicasExecutor.enabled=true,replicasExecutor.config.interval=1s",
         '--set-json=replicasExecutor.workloads={"llm": {"namespace": "default", "bounds": {"max": 8}}}',
         f"--set=replicasExecutor.config.source.prometheus.url={stack.prometheus}",

@@ -1,6 +1,6 @@
 image: {repository: springtide}
 vendors: [hygon, vnpus]
-extender: {failurePolicy: Fail}
+extender: {enabled: true, failurePolicy: Fail}
 simulation: {enabled: true}
 autoscaler:
   enabled: true

@@ -2,6 +2,7 @@
 image: {repository: springtide}
 certificates: {mode: existing, caBundle: CA}
 extender:
+  enabled: true
   # Lets users turn on preemption.evict without editing the role.
   extraRules:
     - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}

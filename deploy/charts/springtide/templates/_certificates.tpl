@@ -10,6 +10,10 @@ Secret and the caBundle in another file agree.
   {{- if not (hasKey $cache .name) }}
     {{- $data := (lookup "v1" "Secret" .namespace (print .name "-tls")).data }}
     {{- if not $data }}
+      {{- /* Every cluster has this namespace. */}}
+      {{- if not (lookup "v1" "Namespace" "" "kube-system") }}
+        {{- fail (printf "%s needs a certificate, and Helm cannot read the cluster here, as under `helm template` or Argo CD. Each rendering would make a new CA, which the running pods do not serve. Set certificates.mode=certManager, or certificates.mode=existing with your own Secrets: see docs/guides/install.md. To preview a `helm install` or `helm upgrade`, pass --dry-run=server" .name) }}
+      {{- end }}
       {{- $ca := genCA (print .name "-ca") 3650 }}
       {{- $pair := genSignedCert .name nil (list (printf "%s.%s.svc" .name .namespace)) 3650 $ca }}
       {{- $data = dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $pair.Cert) "tls.key" (b64enc $pair.Key) }}

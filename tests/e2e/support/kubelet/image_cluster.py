@@ -37,8 +37,9 @@ class Build(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def arguments(self) -> tuple[str, ...]:
-        """What `helm install` and `helm upgrade` take after the release's name."""
-        return str(self.chart), f"--set=image.repository={image.REPOSITORY},image.tag={self.tag}"
+        """What `helm install` and `helm upgrade` take after the release's name, for the extender."""
+        values = f"image.repository={image.REPOSITORY},image.tag={self.tag},extender.enabled=true"
+        return str(self.chart), f"--set={values}"
 
 
 @functools.cache
