@@ -1,6 +1,8 @@
 # RBAC for the members of the StatefulSet `chat`: patch their pods and coordinate through four objects in their
 # namespace. They cannot scale anything. Replace `chat` and `default` with your workload and namespace, and update the
 # object names if the store configuration overrides them.
+# This Role alone lets a member change any pod's image in the namespace. `springtide replicas manifest` prints it with an
+# admission policy that prevents this, so prefer that output.
 # No container gets the token by itself. `springtide replicas manifest --patch` mounts it in a sidecar alone, and a pod
 # that embeds the library sets `automountServiceAccountToken: true`.
 apiVersion: v1

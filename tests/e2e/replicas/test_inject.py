@@ -18,6 +18,7 @@ from tests.support.builders.charts import service, workload
 from tests.support.harness.rollout_guide import Shell
 
 pytestmark = pytest.mark.timeout(300)
+POLICIES = "validatingadmissionpolicies,validatingadmissionpolicybindings"
 KINDS = "deployments,services,serviceaccounts,roles,rolebindings,secrets,scaledobjects"
 GUIDES = EXAMPLE.parents[1] / "docs/guides"
 LIGHT_MODE = GUIDES / "replicas-inference.md"
@@ -39,6 +40,7 @@ def shell(plane, tmp_path):
     shell = Shell(tmp_path, EXAMPLE, KUBECONFIG=str(plane.kubeconfig("admin")), HOME=str(tmp_path))
     (tmp_path / "bin/helm").symlink_to(helm_path())
     shell.run(f"kubectl delete {KINDS},configmaps --field-selector metadata.name!=kubernetes")
+    shell.run(f"kubectl delete {POLICIES} --all")
     return shell
 
 
@@ -71,10 +73,10 @@ def test_light_mode_gets_its_permissions_and_leaves_no_trace_in_the_pods(shell):
     assert len(pod_spec(shell)["containers"]) == 2
     shell.run("kubectl auth can-i patch pods --as system:serviceaccount:default:chat-replicas")
     shell.run(apply.replace("kubectl apply", "kubectl diff"))
-    release, _, delete = commands(LIGHT_MODE, "Remove the sidecar")
-    shell.run(f"{release}\n{delete}")
+    release, _, *deletions = commands(LIGHT_MODE, "Remove the sidecar")
+    shell.run("\n".join([release, *deletions]))
     assert pod_spec(shell) == before
-    assert "chat-replicas" not in shell.run("kubectl get roles,rolebindings -o name")
+    assert "replicas" not in shell.run(f"kubectl get roles,rolebindings,{POLICIES} -o name")
 
 
 @pytest.mark.parametrize("heading", ["1. Add the sidecar", "If clients keep their connections"])
@@ -99,8 +101,8 @@ def test_sessions_guide_prints_what_it_shows_and_its_way_back_leaves_nothing(she
             if "rollout status" not in command:
                 shell.run(command)
     assert len(pod_spec(shell)["containers"]) == 1
-    left = shell.run(f"kubectl get {KINDS},configmaps -o wide")
-    assert not re.search("chat-replicas|hpa_scaling", left)
+    left = shell.run(f"kubectl get {KINDS},{POLICIES},configmaps -o wide")
+    assert not re.search("-replicas|hpa_scaling", left)
 
 
 @pytest.mark.parametrize("is_server_side", ["true", "false"])
@@ -115,7 +117,20 @@ def test_helm_adds_the_sidecar_and_rolls_it_back(shell, is_server_side):
     assert len(pod_spec(shell)["containers"]) == 2
     shell.run("helm rollback chat 1")
     assert pod_spec(shell) == before
-    assert "chat-replicas" not in shell.run(f"kubectl get {KINDS} -o name")
+    assert "replicas" not in shell.run(f"kubectl get {KINDS},{POLICIES} -o name")
+
+
+def test_releases_of_one_name_have_a_policy_each_if_inject_gets_their_namespaces(shell):
+    plugin, upgrade = commands(RELEASES, "If Helm manages the release")
+    shell.run(plugin)
+    for name in ("staging", "live"):
+        scope = f"-n {name} --create-namespace --post-renderer-args=--namespace={name}"
+        shell.run(f"bash -c {shlex.quote(f'{upgrade} {scope}')}")
+
+    shell.run("helm uninstall chat -n staging")
+
+    left = shell.run(f"kubectl get {POLICIES} -o name").split()
+    assert [name.partition("/")[2] for name in left] == ["springtide-replicas.live.chat"] * 2
 
 
 def test_helm_guide_keeps_the_count_and_upgrades_after_its_change_of_the_service(shell):
@@ -196,7 +211,7 @@ def test_sidecar_meets_the_restricted_standard(shell):
     """)
     (apply,) = commands(LIGHT_MODE, "1. Add the sidecar")
 
-    warnings = shell.run(f"{apply} -n strict 2>&1")
+    warnings = shell.run(f"{apply} -n strict 2>&1 >/dev/null")
 
     assert '"vllm"' in warnings
     assert "springtide" not in warnings

@@ -18,7 +18,6 @@ from tests.e2e.support.replicas.leader_process import (
     leader_process,
     workload_object,
 )
-from tests.e2e.support.replicas.light_process import USERS
 from tests.support.harness.polling import eventually
 
 pytestmark = pytest.mark.timeout(300)
@@ -26,7 +25,7 @@ pytestmark = pytest.mark.timeout(300)
 
 @pytest.fixture(scope="module")
 def plane(planes):
-    return planes(PlaneOptions(users=USERS))
+    return planes(PlaneOptions())
 
 
 @pytest.mark.parametrize("has_managers", [True, False])

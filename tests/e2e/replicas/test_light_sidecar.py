@@ -5,16 +5,13 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from springtide.model.deletion_costs import COST_ANNOTATION
+from springtide.replicas.apps.manifests import ManifestOptions
+from springtide.replicas.model.settings import ReplicaSettings
+from springtide.replicas.model.workload import WorkloadIdentity
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.controlplane import MISSING, assets, control_plane
-from tests.e2e.support.replicas.light_process import (
-    PODS,
-    USER,
-    USERS,
-    create_pod,
-    grant_pods,
-    light_process,
-)
+from tests.e2e.support.replicas.light_process import PODS, create_pod, light_process
+from tests.e2e.support.replicas.permissions import await_policy, grant_printed, pod_kubeconfig
 from tests.support.harness.polling import consistently, eventually
 
 PROGRAMS = assets()
@@ -26,7 +23,7 @@ pytestmark = [pytest.mark.skipif(PROGRAMS is None, reason=MISSING), pytest.mark.
 @pytest.fixture
 def plane(tmp_path):
     assert PROGRAMS is not None
-    with control_plane(PROGRAMS, tmp_path, PlaneOptions(users=USERS)) as running:
+    with control_plane(PROGRAMS, tmp_path, PlaneOptions()) as running:
         yield running
 
 
@@ -36,12 +33,18 @@ def test_sidecar_outlasts_a_missing_role_sets_the_cost_and_drains_its_deleted_po
         return metadata.get("annotations", {}).get(COST_ANNOTATION)
 
     create_pod(plane, "chat")
+    pod = plane.request("GET", f"{PODS}/chat")
+    settings = ReplicaSettings(workload=WorkloadIdentity(name="chat", kind="Deployment"))
+    options = ManifestOptions(
+        namespace="default", service_account="chat", is_light=True, without=("ServiceAccount",)
+    )
     with (
         ThreadPoolExecutor() as pool,
-        light_process("chat", plane.kubeconfig(USER), tmp_path) as sidecar,
+        light_process("chat", pod_kubeconfig(plane, pod), tmp_path) as sidecar,
     ):
         eventually(sidecar.log.read_text, lambda text: "needs get on pods" in text)
-        grant_pods(plane)
+        grant_printed(plane, settings, options)
+        await_policy(plane, pod)
         eventually(cost, lambda value: value == "-1000")
         sidecar.load = 5
         eventually(cost, lambda value: value == "4")

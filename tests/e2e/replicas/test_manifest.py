@@ -106,7 +106,7 @@ def test_api_server_accepts_all_manifests_with_client_and_server_side_apply(
     dry = operator.kubectl(*apply_args, "--dry-run=server", text=text)
     applied = operator.kubectl(*apply_args, text=text)
 
-    assert len(dry.splitlines()) == len(applied.splitlines()) == 8
+    assert len(dry.splitlines()) == len(applied.splitlines()) == 10
     assert set(MONITORING.values()) <= {
         line.partition(".")[0] + "s" for line in applied.splitlines()
     }

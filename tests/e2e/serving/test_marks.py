@@ -1,4 +1,4 @@
-"""What the sidecars of both modes tell `doctor`, on a real kubelet and under the own-pod policy."""
+"""What the sidecars of both modes tell `doctor`, on a real kubelet and under the printed policy."""
 
 import json
 import sys
@@ -14,13 +14,13 @@ from springtide.replicas.wire.pod_marks import (
     encode_drained_at,
 )
 from tests.e2e.support.helm_cluster import doctor
+from tests.e2e.support.replicas.permissions import await_policy
 from tests.e2e.support.replicas.stack_manifests import METRICS_PORT, StackIdentity
 from tests.e2e.support.serving import manifests
 from tests.e2e.support.serving.cluster import serving_cluster, skip_reason
 from tests.e2e.support.serving.injected import inject, plain
 from tests.e2e.support.serving.servers import HAPROXY, STATS_PORT
 from tests.e2e.support.serving.workload import WAIT_S, serving_workload
-from tests.support.harness.deploy_folder import DEPLOY
 from tests.support.harness.polling import consistently, eventually
 
 pytestmark = [pytest.mark.linux, pytest.mark.timeout(600)]
@@ -37,7 +37,6 @@ def cluster(tmp_path_factory):
 @pytest.fixture
 def workload(cluster):
     with serving_workload(cluster, "Deployment") as created:
-        created.kubectl("apply", "-f", str(DEPLOY / "replicas" / "own-pod-policy.yaml"))
         yield created
 
 
@@ -86,6 +85,7 @@ def test_doctor_names_a_missing_page_and_then_a_server_that_ignores_sigterm(work
     box, folder = workload.cluster.node.sandbox, f"/run/{workload.name}"
     start(workload, mode, folder)
     (pod,) = eventually(workload.pods, bool)
+    await_policy(workload.plane, workload.pods()[pod])
     assert eventually(lambda: mark(UNCOUNTED), bool, timeout_s=WAIT_S) == "v1/ready/status-404"
     assert "never read a count" in findings()[0]
 

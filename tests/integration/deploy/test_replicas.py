@@ -8,9 +8,10 @@ from springtide.edge.kube import InformerTiming, KubeCluster
 from springtide.edge.machine import MachineWallClock, SeededRng
 from springtide.model.deletion_costs import MANAGED_COST_ANNOTATION
 from springtide.replicas.apps.manifests import ManifestOptions
+from springtide.replicas.apps.manifests.policy import OWN_ANNOTATIONS, PEER_ANNOTATIONS, POLICY
 from springtide.replicas.apps.manifests.rbac import build_role
 from springtide.replicas.engine.load_costs import load_cost_patch
-from springtide.replicas.model.member import READY_LABEL, TARGET_LABEL, Member, ProtectionRecord
+from springtide.replicas.model.member import Member, ProtectionRecord
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.model.status import ScalingStatus
 from springtide.replicas.model.values import ValueFolder, ValueKey
@@ -21,12 +22,11 @@ from springtide.replicas.store.kubernetes import (
     KubernetesStoreConfig,
     KubernetesStoreTiming,
 )
-from springtide.replicas.wire.pod_marks import DRAINED_AT, UNCOUNTED, WORK_LEFT
-from springtide.replicas.wire.pods import ANNOTATION, COST
+from springtide.replicas.wire.pods import COST
 from springtide.runtime.virtual_time import LoopClock, run
 from tests.support.fakes.kube_api import DirectTransport, KubeApi, ReceivedRequest
 from tests.support.fakes.object_store import ObjectStore
-from tests.support.harness.deploy_replicas import Permission, granted_permissions, policy_keys
+from tests.support.harness.deploy_replicas import Permission, granted_permissions
 
 STATUS: Final = ScalingStatus(current=1, expect=2, start_ms=1, end_ms=2, scaling_ms=3, generation=1)
 SELECTED: Final = re.compile(r"metadata\.name=(?P<name>[^,]+)")
@@ -118,14 +118,13 @@ def test_member_role_cannot_scale_workloads() -> None:
 def test_generated_role_grants_the_same_as_the_example() -> None:
     settings = ReplicaSettings(workload=WorkloadIdentity(name="chat", kind="StatefulSet"))
 
-    generated = build_role(settings, ManifestOptions(namespace="default"))
+    generated = build_role(settings, ManifestOptions(namespace="default", without=(POLICY,)))
 
     assert set(granted_permissions(generated["rules"])) == set(granted_permissions())
 
 
-def test_own_pod_policy_lists_the_keys_that_sidecars_write() -> None:
+def test_policy_allows_the_costs_that_sidecars_write() -> None:
     costs = load_cost_patch({MANAGED_COST_ANNOTATION: "-5"}, 1)
 
-    assert policy_keys("ownAnnotations") == {*costs, ANNOTATION, UNCOUNTED, DRAINED_AT, WORK_LEFT}
-    assert policy_keys("ownLabels") == {TARGET_LABEL, READY_LABEL}
-    assert policy_keys("peerAnnotations") == {COST}
+    assert set(costs) <= set(OWN_ANNOTATIONS)
+    assert PEER_ANNOTATIONS == (COST,)

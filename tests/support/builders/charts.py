@@ -7,6 +7,12 @@ from springtide.cli.main import run
 from springtide.wire import yaml
 
 LABELS = {"app": "chat"}
+PERMISSIONS = [
+    "ValidatingAdmissionPolicy",
+    "ValidatingAdmissionPolicyBinding",
+    "Role",
+    "RoleBinding",
+]
 CONFIG = {
     "kind": "ReplicasConfiguration",
     "prometheus": {"url": "http://prometheus.monitoring:9090"},

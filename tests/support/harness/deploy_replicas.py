@@ -1,12 +1,10 @@
-"""Loads the RBAC permissions and the admission policy in deploy/replicas."""
+"""Loads the RBAC permissions in deploy/replicas."""
 
-import ast
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
 from springtide.wire import yaml
-from tests.support.harness.deploy_folder import DeployFolder
 
 MANIFEST: Final = Path(__file__).parents[3] / "deploy" / "replicas" / "rbac.yaml"
 Permission = tuple[str, str, str, str]
@@ -32,10 +30,3 @@ def granted_permissions(
             for resource in rule["resources"]:
                 for name in rule.get("resourceNames", [""]):
                     yield from ((group, resource, name, verb) for verb in rule["verbs"])
-
-
-def policy_keys(variable: str) -> set[str]:
-    """Return one of the own-pod policy's lists of keys."""
-    policy = DeployFolder("replicas").of_kind("own-pod-policy.yaml", "ValidatingAdmissionPolicy")
-    expressions = {item["name"]: item["expression"] for item in policy["spec"]["variables"]}
-    return set(ast.literal_eval(expressions[variable]))

@@ -10,8 +10,9 @@ from springtide.cli.options import SuggestingChoice, WholeSecondsParam
 
 HELP: Final = """Generate a workload's Kubernetes objects from its ReplicasConfiguration.
 
-Prints an HPA (with scale-down disabled by default), RBAC objects, a PodMonitor, alerts and a
-PodDisruptionBudget. With `scaler: leader`, it prints only the RBAC objects and the budget.
+Prints an HPA (with scale-down disabled by default), RBAC objects with an admission policy that
+narrows them, a PodMonitor, alerts and a PodDisruptionBudget. With `scaler: leader`, it prints only
+the RBAC objects, the policy and the budget.
 To add the sidecar to existing manifests too, use `replicas inject`.
 
 \b
@@ -23,6 +24,8 @@ Exit codes: 0 success, 2 invalid usage, configuration or installed object.
 """
 KINDS: Final = (
     "ServiceAccount",
+    "ValidatingAdmissionPolicy",
+    "ValidatingAdmissionPolicyBinding",
     "Role",
     "RoleBinding",
     "PodDisruptionBudget",

@@ -36,6 +36,8 @@ from springtide.replicas.apps.manifests.configuration import (
 )
 from springtide.replicas.apps.manifests.lint_chart import check_unseen_account
 from springtide.replicas.apps.manifests.options import Document, KubernetesVersion
+from springtide.replicas.apps.manifests.policy import policy_notes
+from springtide.replicas.apps.manifests.rbac import has_policy
 from springtide.replicas.apps.manifests.tokens import with_private_token
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.wire.workloads import read_manifests, scaling_objects
@@ -89,6 +91,9 @@ def run(flags: Mapping[str, Any], given: Sequence[str]) -> None:
     report((*warnings, *config.warning_lines), findings, output)
     if not flags["check"]:
         _write(settings, options, flags)
+    if output is ManifestOutput.OBJECTS and has_policy(settings, options):
+        for note in policy_notes(settings.workload.name, options, is_own_account=False):
+            write_error(note)
 
 
 def refuse_hpa_flags(given: Iterable[str]) -> None:

@@ -1,4 +1,4 @@
-"""A sidecar with `scaler: leader` as a process, under the generated Role, with stand-ins for its peers.
+"""A sidecar with `scaler: leader` as a process, under its Role and policy, with stand-ins for its peers.
 
 The sidecar takes its port on 127.0.0.2, so that one server on 127.0.0.1 can answer for all the peers.
 """
@@ -13,11 +13,9 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from typing import Final
 
 from springtide.replicas.apps.manifests.options import ManifestOptions
-from springtide.replicas.apps.manifests.rbac import build_role
 from springtide.replicas.wire.config.replicas import read_replicas
 from springtide.wire.origin import Origin
-from tests.e2e.support.rbac import ROOT
-from tests.e2e.support.replicas.light_process import USER
+from tests.e2e.support.replicas.permissions import await_policy, grant_printed, pod_kubeconfig
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
@@ -72,7 +70,13 @@ def leader_process(plane, folder, *, peer_count):
     document = _configuration(port)
     path.write_text(json.dumps(document))
     _create_workload(plane, document, peer_count + 1)
-    env = {"KUBECONFIG": plane.kubeconfig(USER), "POD_NAME": "chat-0", "POD_NAMESPACE": NAMESPACE}
+    pod = plane.request("GET", f"{CORE}/pods/chat-0")
+    await_policy(plane, pod)
+    env = {
+        "KUBECONFIG": pod_kubeconfig(plane, pod),
+        "POD_NAME": "chat-0",
+        "POD_NAMESPACE": NAMESPACE,
+    }
     env = os.environ | env
     # The tests may themselves run in a pod.
     env.pop("KUBERNETES_SERVICE_HOST", None)
@@ -112,14 +116,7 @@ def _configuration(port):
 def _create_workload(plane, document, replicas):
     plane.create("/api/v1/namespaces", {"metadata": {"name": NAMESPACE}})
     settings = read_replicas(document, origin=Origin(source="leader.json"))
-    role = build_role(settings, ManifestOptions(namespace=NAMESPACE))
-    binding = {
-        "metadata": role["metadata"],
-        "roleRef": {"kind": "Role", "name": role["metadata"]["name"]},
-        "subjects": [{"kind": "User", "name": USER}],
-    }
-    plane.create(f"{ROOT}/namespaces/{NAMESPACE}/roles", role)
-    plane.create(f"{ROOT}/namespaces/{NAMESPACE}/rolebindings", binding)
+    grant_printed(plane, settings, ManifestOptions(namespace=NAMESPACE, service_account="chat"))
     config = {"metadata": {"name": "chat"}, "data": {"leader.json": json.dumps(document)}}
     plane.create(f"{CORE}/configmaps", config)
     uid = plane.create(WORKLOADS, workload_object("chat", replicas))["metadata"]["uid"]
@@ -138,6 +135,7 @@ def _create_pod(plane, ordinal, owner_uid):
     }
     spec = {
         "nodeName": "node",
+        "serviceAccountName": "chat",
         "containers": [{"name": "chat", "image": "chat"}],
         "volumes": [{"name": "config", "configMap": {"name": "chat"}}],
     }

@@ -58,14 +58,16 @@ def light_process(name: str, kubeconfig: str, folder: Path) -> Iterator[LightPro
 
 
 def create_pod(plane: ControlPlane, name: str) -> None:
-    """Create a ReplicaSet's pod. It has a node, so a deletion leaves it terminating."""
+    """Create a ReplicaSet's pod and its account. It has a node, so a deletion leaves it terminating."""
     eventually(
         lambda: plane.request("GET", "/api/v1/namespaces")["items"],
         lambda items: any(item["metadata"]["name"] == "default" for item in items),
     )
     owner = {"apiVersion": "apps/v1", "kind": "ReplicaSet", "name": "chat", "uid": "1"}
     metadata = {"name": name, "ownerReferences": [{**owner, "controller": True}]}
-    spec = {"nodeName": "node", "containers": [{"name": "worker", "image": "worker"}]}
+    containers = [{"name": "worker", "image": "worker"}]
+    spec = {"nodeName": "node", "serviceAccountName": name, "containers": containers}
+    plane.create("/api/v1/namespaces/default/serviceaccounts", {"metadata": {"name": name}})
     plane.create(PODS, {"metadata": metadata, "spec": spec})
 
 

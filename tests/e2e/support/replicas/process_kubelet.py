@@ -17,13 +17,13 @@ from urllib.error import HTTPError
 from tests.e2e.support.commands import Object
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.objects import NODES, PODS
+from tests.e2e.support.replicas.permissions import pod_kubeconfig
 from tests.e2e.support.replicas.pod_application import PodApplication
 from tests.e2e.support.replicas.pod_specs import container_of, environment, port_of, status_of
 from tests.e2e.support.replicas.scale_targets import MERGE
 from tests.support.fakes.kubernetes import api_objects
 from tests.support.fakes.kubernetes.api_objects import FakeNode
 from tests.support.fakes.kubernetes.live_fleet import now
-from tests.support.fakes.list_server import kubeconfig
 
 NODE: Final = "hall"
 READY_S: Final = 60.0
@@ -169,16 +169,7 @@ class RunningPod:
 
     def _kubeconfig(self) -> str:
         """Return a kubeconfig with the pod's ServiceAccount token."""
-        plane, account = self._kubelet.plane, self._pod["spec"]["serviceAccountName"]
-        path = f"/api/v1/namespaces/default/serviceaccounts/{account}/token"
-        body = {"apiVersion": "authentication.k8s.io/v1", "kind": "TokenRequest", "spec": {}}
-        token = plane.create(path, body)["status"]["token"]
-        return kubeconfig(
-            plane.layout.file(f"{self.name}-kubeconfig.json"),
-            self._kubelet.api_url,
-            user={"token": token},
-            cluster={"certificate-authority": str(plane.layout.file("ca.pem"))},
-        )
+        return pod_kubeconfig(self._kubelet.plane, self._pod, self._kubelet.api_url)
 
     def _run_prestop_hook(self) -> None:
         # The application's hook decides when its streams are cut.

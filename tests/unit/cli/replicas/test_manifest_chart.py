@@ -6,7 +6,7 @@ import yaml
 from springtide.replicas.apps.manifests.patch import ACCOUNT_FOLDER
 from springtide.wire.k8s.controllers.fields import merge, nest
 from tests.support.builders import charts
-from tests.support.builders.charts import LABELS, obj, run_replicas, server, service
+from tests.support.builders.charts import LABELS, PERMISSIONS, obj, run_replicas, server, service
 
 CONFIG = charts.CONFIG | {
     "workload": {"name": "chat", "kind": "Deployment"},
@@ -87,7 +87,7 @@ def test_pods_get_no_second_budget(manifest, selector, is_printed):
 def test_account_is_printed_unless_the_input_has_it(manifest, documents, options, is_printed):
     output = manifest(documents, options)
 
-    assert ("ServiceAccount" in output.kinds, output.errors) == (is_printed, "")
+    assert ("ServiceAccount" in output.kinds, output.warnings) == (is_printed, "")
 
 
 def test_account_that_the_input_lacks_is_not_overwritten(manifest):
@@ -205,11 +205,7 @@ def test_placeholders_in_other_objects_are_no_error(manifest):
     )
     account = ACCOUNT | {"automountServiceAccountToken": "${TOKEN}"}
 
-    assert manifest([workload(), budget, account]).kinds[:3] == [
-        "Role",
-        "RoleBinding",
-        "PodMonitor",
-    ]
+    assert manifest([workload(), budget, account]).kinds[:5] == [*PERMISSIONS, "PodMonitor"]
 
 
 def test_sidecar_without_urls_gets_the_probe(manifest):

@@ -22,6 +22,12 @@ from tests.support.builders.replica_manifests import (
 ROOT = Path(__file__).resolve().parents[4]
 REFERENCE_DOC = (ROOT / "docs" / "reference/replicas-manifest.md").read_text(encoding="utf-8")
 CA_BUNDLE = "-----BEGIN CERTIFICATE-----\nMII=\n-----END CERTIFICATE-----\n"
+POLICY_NOTES = (
+    "The policy springtide-replicas.game.chat limits every user of the account chat to its own "
+    "pod, ConfigMaps and Leases.\n"
+    "If you may not create it, pass --without ValidatingAdmissionPolicy; a stolen token can then "
+    "run code in any pod of the namespace.\n"
+)
 Captured = pytest.CaptureFixture[str]
 
 
@@ -52,7 +58,7 @@ def test_all_objects_are_printed_for_kubectl(
 
     printed = capsys.readouterr()
     kinds = [item["kind"] for item in yaml.safe_load_all(printed.out)]
-    assert (code, printed.err) == (0, "")
+    assert (code, printed.err) == (0, POLICY_NOTES)
     assert kinds == [kind for kind in KINDS if kind not in {"APIService", "ScaledObject"}]
 
 
@@ -81,7 +87,7 @@ def test_output_dir_gets_one_file_per_object_and_a_separate_patch(
     files = sorted(str(path.relative_to(folder)) for path in folder.rglob("*.yaml"))
     printed = capsys.readouterr()
     assert (code, printed.out) == (0, "")
-    assert printed.err == f"Wrote 6 objects and a patch to {folder}.\n"
+    assert printed.err == f"Wrote 8 objects and a patch to {folder}.\n{POLICY_NOTES}"
     assert files == [
         "horizontalpodautoscaler.yaml",
         "patch/statefulset.yaml",
@@ -90,6 +96,8 @@ def test_output_dir_gets_one_file_per_object_and_a_separate_patch(
         "role.yaml",
         "rolebinding.yaml",
         "serviceaccount.yaml",
+        "validatingadmissionpolicy.yaml",
+        "validatingadmissionpolicybinding.yaml",
     ]
 
 
@@ -375,7 +383,7 @@ def test_output_that_could_take_a_metrics_api_warns(tmp_path, capsys, monkeypatc
 
     assert run_manifest(tmp_path, "-n", "game", "-l", "app=chat", *arguments) == 0
 
-    warning = capsys.readouterr().err
+    warning = capsys.readouterr().err.removesuffix(POLICY_NOTES)
     assert f"takes {api}.metrics.k8s.io from any other server" in warning if api else not warning
 
 
@@ -388,7 +396,7 @@ def test_without_a_metrics_api_there_is_no_hpa(tmp_path, capsys, workload_flags,
 
     printed = capsys.readouterr()
     kinds = {item["kind"] for item in yaml.safe_load_all(printed.out)}
-    assert (code, printed.err) == (0, "")
+    assert (code, printed.err) == (0, POLICY_NOTES)
     assert set(KINDS) - kinds == {"APIService", "HorizontalPodAutoscaler", "ScaledObject"}
     assert run_manifest(tmp_path, *flags, "--ca-bundle=ca.pem") == 2
     assert "remove --ca-bundle" in capsys.readouterr().err

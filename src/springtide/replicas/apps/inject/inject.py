@@ -32,6 +32,13 @@ from springtide.replicas.apps.manifests.finding import (
 from springtide.replicas.apps.manifests.keda import SCALED_OBJECT
 from springtide.replicas.apps.manifests.lint_count import computes_count
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions
+from springtide.replicas.apps.manifests.policy import (
+    POLICY,
+    POLICY_BINDING,
+    policy_name,
+    policy_notes,
+)
+from springtide.replicas.apps.manifests.rbac import has_policy
 from springtide.replicas.wire.workloads import AUTOSCALER, Manifest, SourcedObject, scaling_objects
 from springtide.wire import strict
 from springtide.wire.k8s.controllers.fields import merge, nest
@@ -39,7 +46,8 @@ from springtide.wire.k8s.schema import ApiStruct, Metadata
 from springtide.wire.validation import without_nulls
 
 _SYNC_WAVE: Final = "argocd.argoproj.io/sync-wave"
-_BEFORE_WORKLOAD: Final = ("ServiceAccount", "Role", "RoleBinding", "ConfigMap")
+_POLICY_KINDS: Final = (POLICY, POLICY_BINDING)
+_BEFORE_WORKLOAD: Final = ("ServiceAccount", *_POLICY_KINDS, "Role", "RoleBinding", "ConfigMap")
 """Its pods need these. An autoscaler comes after it, because KEDA's webhook looks for its target."""
 _SERVICE_WARNING: Final = (LintRule.SERVICE, ("spec", "selector"))
 """Every first installation has this warning. With `scaler: leader`, it is a step."""
@@ -140,6 +148,9 @@ def _inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
             findings.append(finding)
         else:
             documents.append(account.adjust(with_named_targets(manifest, proxied.targets)))
+    account_notes = [*account.notes()]
+    if has_policy(setup.settings, options):
+        account_notes += policy_notes(chart.name, options, is_own_account=account.is_private)
     return Injection(
         documents=tuple(documents),
         workload=f"{chart.kind.lower()}/{chart.name}",
@@ -148,7 +159,7 @@ def _inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
             *_notes(chart, setup, request),
             *notes,
             *plan.notes,
-            *account.notes(),
+            *account_notes,
         ),
         findings=tuple(findings),
         warnings=setup.warnings,
@@ -280,6 +291,10 @@ def _mark(chart: Chart) -> str:
 def _is_from_earlier_run(header: _Header, chart: Chart, account: str) -> bool:
     """An account that the pods leave is not replaced, because the old pods still need it."""
     is_ours = header.metadata.annotations.get(INJECTED) == _mark(chart)
+    if header.kind in _POLICY_KINDS and chart.namespace:
+        # Only its name tells it from the policy of a namesake in another namespace.
+        names = (policy_name(chart.name, chart.namespace), policy_name(chart.name, ""))
+        return is_ours and header.metadata.name in names
     is_left = header.kind == "ServiceAccount" and header.metadata.name != account
     return is_ours and chart.is_near(header.metadata) and not is_left
 

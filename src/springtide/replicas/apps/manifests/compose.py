@@ -1,7 +1,7 @@
 """Assembles the objects of a workload in apply order."""
 
 import base64
-from collections.abc import Container, Iterator
+from collections.abc import Iterator
 from typing import Final
 
 from springtide.replicas.apps.manifests.alerts import build_prometheus_rule
@@ -10,10 +10,18 @@ from springtide.replicas.apps.manifests.keda import build_scaled_object
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions, object_name
 from springtide.replicas.apps.manifests.patch import build_patch
 from springtide.replicas.apps.manifests.pod_monitor import build_pod_monitor
+from springtide.replicas.apps.manifests.policy import (
+    POLICY,
+    POLICY_BINDING,
+    build_policy,
+    build_policy_binding,
+    policy_name,
+)
 from springtide.replicas.apps.manifests.rbac import (
     build_role,
     build_role_binding,
     build_service_account,
+    has_policy,
 )
 from springtide.replicas.model.settings import ReplicaSettings
 
@@ -25,6 +33,8 @@ METRICS_VERSION: Final = "v1beta1"
 
 KINDS: Final = (
     "ServiceAccount",
+    POLICY,
+    POLICY_BINDING,
     "Role",
     "RoleBinding",
     "PodDisruptionBudget",
@@ -36,14 +46,12 @@ KINDS: Final = (
 )
 
 
-def compose(
-    settings: ReplicaSettings, choices: ManifestOptions, *, without: Container[str] = ()
-) -> tuple[Document, ...]:
+def compose(settings: ReplicaSettings, choices: ManifestOptions) -> tuple[Document, ...]:
     """Return the objects. The autoscaler is last, because it acts as soon as it exists."""
     return tuple(
         document
         for document in _documents(settings, choices)
-        if document["kind"] not in without and document["kind"] not in choices.without
+        if document["kind"] not in choices.without
     )
 
 
@@ -57,6 +65,11 @@ def compose_patch(settings: ReplicaSettings, options: ManifestOptions) -> Docume
 
 def _documents(settings: ReplicaSettings, options: ManifestOptions) -> Iterator[Document]:
     yield build_service_account(options)
+    if has_policy(settings, options):
+        # It comes before the rights that it narrows.
+        name = policy_name(settings.workload.name, options.namespace)
+        yield build_policy(name)
+        yield build_policy_binding(name)
     yield build_role(settings, options)
     yield build_role_binding(settings, options)
     if options.is_light:

@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from springtide.replicas.apps.manifests.options import Document, ManifestOptions, object_name
+from springtide.replicas.apps.manifests.policy import POLICY, policy_mark, policy_name
 from springtide.replicas.model.object_names import store_object_names
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.model.workload import WorkloadIdentity
@@ -26,12 +27,26 @@ def build_service_account(options: ManifestOptions) -> Document:
     }
 
 
+def has_policy(settings: ReplicaSettings, options: ManifestOptions) -> bool:
+    """Return whether the admission policy is printed, which takes a bound Role that may write.
+
+    Whoever binds the Role by hand does so because the application needs the token too.
+    """
+    if not {POLICY, "Role", "RoleBinding"}.isdisjoint(options.without):
+        return False
+    return any("patch" in rule["verbs"] for rule in _rules(settings, options))
+
+
 def build_role(settings: ReplicaSettings, options: ManifestOptions) -> Document:
+    rules = _rules(settings, options)
+    if has_policy(settings, options):
+        mark = policy_mark(policy_name(settings.workload.name, options.namespace))
+        rules.append(_rule("", ["pods"], ["update"], names=[mark]))
     return {
         "apiVersion": f"{_GROUP}/v1",
         "kind": "Role",
         "metadata": _metadata(settings, options),
-        "rules": _rules(settings, options),
+        "rules": rules,
     }
 
 
@@ -64,7 +79,7 @@ def _member_rules(settings: ReplicaSettings) -> list[Document]:
         _rule("", ["pods"], _PATCH_VERBS),
         _rule("", ["configmaps"], _PATCH_VERBS, names=config_maps),
         _rule("coordination.k8s.io", ["leases"], _UPDATE_VERBS, names=[active.lock, observed.lock]),
-        # RBAC cannot restrict `create` by resource name.
+        # RBAC cannot restrict `create` by resource name, so the policy does.
         _rule("", ["configmaps"], ["create"]),
         _rule("coordination.k8s.io", ["leases"], ["create"]),
         *(

@@ -163,7 +163,8 @@ def test_stateful_set_may_write_only_with_our_account(inject, account, verbs):
 def test_added_objects_have_a_namespace_only_if_the_workload_has_one(inject, namespace):
     output = inject([merge(NAMELESS, nest("metadata.namespace", namespace))], config=CONFIG)
 
-    assert {entry["metadata"].get("namespace") for entry in output.documents} == {namespace}
+    namespaced = [entry for entry in output.documents if "AdmissionPolicy" not in entry["kind"]]
+    assert {entry["metadata"].get("namespace") for entry in namespaced} == {namespace}
     assert output.only("RoleBinding")["subjects"][0].get("namespace") == namespace
 
 

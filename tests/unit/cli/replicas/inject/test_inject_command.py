@@ -13,6 +13,7 @@ from springtide.wire.k8s.controllers.fields import merge, nest
 from tests.support.builders.charts import (
     CONFIG,
     LABELS,
+    PERMISSIONS,
     autoscaler,
     changed_values,
     obj,
@@ -38,14 +39,20 @@ def test_light_mode_adds_only_permissions_and_keeps_the_autoscaler(inject):
 
     output = inject(before)
 
-    assert output.kinds == ["Service", "Role", "RoleBinding", "Deployment", "ScaledObject"]
-    assert output.documents[::4] == before[::2]
+    assert output.kinds == ["Service", *PERMISSIONS, "Deployment", "ScaledObject"]
+    assert output.documents[::6] == before[::2]
     assert output.only("Role")["rules"] == [
-        {"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "patch"]}
+        {"apiGroups": [""], "resources": ["pods"], "verbs": ["get", "patch"]},
+        {
+            "apiGroups": [""],
+            "resources": ["pods"],
+            "resourceNames": ["limited-by:springtide-replicas-chat"],
+            "verbs": ["update"],
+        },
     ]
     assert output.only("RoleBinding")["subjects"] == [{"kind": "ServiceAccount", "name": "models"}]
     assert not [field for field in output.sidecar if field.endswith("Probe")]
-    assert output.errors.splitlines() == [
+    assert output.errors.splitlines()[:2] == [
         "Added the sidecar to deployment/chat, in the light mode.",
         "It reads the load from http://127.0.0.1:8000/metrics.",
     ]
@@ -232,7 +239,7 @@ def test_workload_is_chosen_by_name_server_or_autoscaler(inject, options, name):
 def test_two_runs_inject_two_workloads(inject):
     first = inject([workload(), workload(name="code")], f"{VLLM} chat")
 
-    assert inject(first.text, f"{VLLM} code").kinds == ["Role", "RoleBinding", "Deployment"] * 2
+    assert inject(first.text, f"{VLLM} code").kinds == [*PERMISSIONS, "Deployment"] * 2
 
 
 def test_full_mode_completes_a_configuration_that_the_sidecar_reads(inject, tmp_path):
@@ -323,7 +330,7 @@ def test_added_objects_come_in_the_sync_wave_of_the_workload(inject):
 
     assert [wave.items() <= entry["metadata"]["annotations"].items() for entry in documents] == [
         True
-    ] * 3
+    ] * 5
 
 
 def with_field(path, value):

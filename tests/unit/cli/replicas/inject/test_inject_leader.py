@@ -10,6 +10,7 @@ from springtide.replicas.member.configuration import read_configuration
 from tests.support.builders.charts import (
     CONFIG,
     LABELS,
+    PERMISSIONS,
     autoscaler,
     obj,
     run_replicas,
@@ -52,7 +53,7 @@ def assert_refused(output, message):
 def test_target_load_needs_no_file_namespace_or_custom_resource(inject, source, tmp_path):
     output = inject(chart(), f"{source} {SCALING}")
 
-    assert output.kinds[2:] == ["Role", "RoleBinding", "ConfigMap", "Deployment"]
+    assert output.kinds[2:] == [*PERMISSIONS, "ConfigMap", "Deployment"]
     assert not output.warnings
     assert not {"schedule", "scaleUp", "scaleDown"} & written(output).keys()
     path = tmp_path / "mounted.json"
@@ -215,5 +216,5 @@ def test_manifest_prints_nothing_for_an_hpa_and_refuses_its_options(inject, mani
 
     output = manifest(injected, None)
 
-    assert output.kinds == ["ServiceAccount", "Role", "RoleBinding", "PodDisruptionBudget"]
+    assert output.kinds == ["ServiceAccount", *PERMISSIONS, "PodDisruptionBudget"]
     assert_refused(manifest(injected, None, "--scale-down-window=60s"), "set scaleDown.window")

@@ -135,6 +135,7 @@ def test_role_grants_only_pod_labelling_and_access_to_the_store(kind: str) -> No
         for resource in rule["resources"]
         for verb in rule["verbs"]
     }
+    assert granted.pop(("", "pods", "update")) == ["limited-by:springtide-replicas.game.chat"]
     read = {key for key in granted if key[0] in {"apps", "autoscaling"}}
     assert {resource for _, resource, _ in granted.keys() - read} == {
         "pods",
@@ -227,7 +228,7 @@ def test_api_service_in_deploy_matches_the_generated_one() -> None:
 def test_kinds_can_be_left_out() -> None:
     kinds = [
         manifest["kind"]
-        for manifest in compose(settings(), resolved_options(), without=["PodMonitor", "Role"])
+        for manifest in compose(settings(), resolved_options(without=("PodMonitor", "Role")))
     ]
 
     assert kinds == [
