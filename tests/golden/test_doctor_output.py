@@ -7,6 +7,7 @@ from email.utils import formatdate
 
 import pytest
 
+from springtide.base.taints import SCHEDULER_TAINT
 from springtide.base.timestamps import parse_timestamp
 from springtide.cli.main import run
 from springtide.edge.machine import MachineWallClock
@@ -14,7 +15,7 @@ from springtide.wire.k8s.installation import INSTALLATION_RESOURCES
 from tests.golden.expected import ROOT, assert_golden
 from tests.support.builders import shared_cards as cards
 from tests.support.builders.managed_cluster import managed_cluster
-from tests.support.builders.pools import custom, node_pool
+from tests.support.builders.pools import custom, node, node_pool
 from tests.support.builders.statuses import NOON
 from tests.support.fakes.list_server import ListReply, api_server, kubeconfig
 
@@ -66,3 +67,15 @@ def test_double_purchases_fit_80_columns(name, tmp_path, monkeypatch, capsys):
     text = capsys.readouterr().out
     assert max(map(len, text.splitlines())) <= WIDTH
     assert_golden(ROOT / "tests" / "golden" / "real-names" / f"doctor.{name}.txt", text)
+
+
+def test_many_fenced_nodes_fit_80_columns(tmp_path, monkeypatch, capsys):
+    taints = [{"key": SCHEDULER_TAINT, "value": "springtide-gang", "effect": "NoSchedule"}]
+    names = (f"ip-10-0-{index}-17.eu-central-1.compute.internal" for index in range(200))
+    nodes = [node(name, {}, taints=taints) for name in names]
+
+    assert doctor(nodes, NOW_S, tmp_path, monkeypatch) == 1
+
+    text = capsys.readouterr().out
+    assert max(map(len, text.splitlines())) <= WIDTH
+    assert_golden(ROOT / "tests" / "golden" / "real-names" / "doctor.fenced.txt", text)

@@ -8,7 +8,7 @@ import pytest
 from springtide.apps.cleanup.run import clean_up
 from springtide.apps.cleanup.servers import Installation
 from springtide.base.annotations import AVOIDED_CARDS, OWNED_LABEL, PROTECTED_WITH
-from springtide.base.taints import CANDIDATE_TAINT, DELETION_TAINT
+from springtide.base.taints import CANDIDATE_TAINT, DELETION_TAINT, SCHEDULER_TAINT
 from springtide.model.deletion_costs import COST_ANNOTATION as COST
 from springtide.model.deletion_costs import MANAGED_COST_ANNOTATION as MANAGED
 from springtide.model.device_profile import MISMATCH_TAINT
@@ -305,3 +305,35 @@ async def test_an_old_lease_does_not_hide_an_autoscaler_that_runs_without_one():
 
     (line,) = bed.lines
     assert "still writes ConfigMap" in line
+
+
+async def test_a_users_taint_for_the_scheduler_is_named_and_stays():
+    bed = Bed()
+    read = bed.add("Node", spec=tainted((SCHEDULER_TAINT, GANG)))
+    bed.add("Node", name="b", spec=tainted((SCHEDULER_TAINT, "other")))
+
+    assert await bed.clean() == []
+
+    message, remedy = bed.lines
+    assert "springtide-gang is gone, but your taint springtide.io/scheduler" in message
+    assert remedy.endswith("run `kubectl taint nodes a springtide.io/scheduler-`.")
+    assert read()["spec"] == tainted((SCHEDULER_TAINT, GANG))
+
+
+@pytest.mark.parametrize(
+    ("scheduler", "name", "args"),
+    [
+        (GANG, "springtide-gang", []),
+        (GANG, "volcano", ["gang", "volcano"]),
+        ("volcano", "volcano", []),
+    ],
+)
+async def test_a_taint_is_not_named_while_a_scheduler_needs_it(scheduler, name, args):
+    bed, template = Bed(), {"spec": {"containers": [{"args": args}]}}
+    bed.add("Node", spec=tainted((SCHEDULER_TAINT, scheduler)))
+    labels = {"app.kubernetes.io/name": name}
+    bed.add("Deployment", labels=labels, spec={"replicas": 0, "template": template})
+
+    assert await bed.clean(scheduler=scheduler) == []
+
+    assert SCHEDULER_TAINT not in str(bed.lines)

@@ -10,6 +10,7 @@ from msgspec.structs import replace
 
 from springtide.apps.gang_scheduler.owners import scheduler_names
 from springtide.base.annotations import ANCHOR_LABEL, SUSPENDED_LABEL, UNTRACKED_LABEL
+from springtide.base.taints import Taint
 from springtide.edge.cluster import (
     NODES,
     PODS,
@@ -73,7 +74,10 @@ class _Object(LiveObject, frozen=True):
 
 
 class MarkRemover(msgspec.Struct, kw_only=True):
-    """One error stops nothing else. `doubtful` has the taints, by key and node, that may not be ours."""
+    """One error stops nothing else. `doubtful` has the taints, by key and node, that may not be ours.
+
+    `node_taints` has the taints that each node had, whoever has set them.
+    """
 
     cluster: KubeCluster
     servers: Collection[Server]
@@ -82,12 +86,13 @@ class MarkRemover(msgspec.Struct, kw_only=True):
     report: Callable[[str], None]
     errors: list[str] = []
     doubtful: set[tuple[str, str]] = set()
+    node_taints: dict[str, list[Taint]] = {}
 
     async def run(self) -> None:
         kinds = {kind for mark in MARKS if mark.server in self.servers for kind in mark.kinds}
         for resource in RESOURCES:
             try:
-                if resource.kind in kinds:
+                if resource.kind in kinds or (resource == NODES and Server.GANG in self.servers):
                     await self._clean_all(resource)
             except ClusterError as error:
                 self.errors.append(str(error))
@@ -120,6 +125,10 @@ class MarkRemover(msgspec.Struct, kw_only=True):
         if served is None:
             return
         items = await self.cluster.list_objects(served, _Object)
+        if resource == NODES:
+            for node in items:
+                taints = msgspec.convert(node.spec.taints or [], list[Taint])
+                self.node_taints[node.metadata.name] = taints
         # A filler without its anchor would buy a node.
         for is_anchor in (False, True):
             queue = (item for item in items if (ANCHOR_LABEL in item.metadata.labels) == is_anchor)

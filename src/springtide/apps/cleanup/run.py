@@ -14,9 +14,12 @@ from springtide.apps.cleanup.servers import (
 )
 from springtide.edge.cluster import ClusterError, NotFoundError, pod_ref
 from springtide.edge.kube import KubeCluster
+from springtide.model.gang import VOLCANO_SCHEDULER
+from springtide.state.fenced_nodes import FencedNodes, has_gang_scheduler
 from springtide.state.marks import Server
 from springtide.state.shared_taints import ScaledNodes
 from springtide.wire import autoscaler_status, published_groups, stored_templates
+from springtide.wire.k8s.installation import DEPLOYMENTS, Deployment
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAP
 
 _STATUS_KEYS: Final = (
@@ -34,7 +37,8 @@ async def clean_up(
 ) -> list[str]:
     """Report each change, and return what could not be done. Raises `ClusterError`."""
     # 1. Leave a server alone that has a Deployment, or that still writes from anywhere else.
-    installed = await installed_servers(cluster)
+    deployments = await cluster.list_objects(DEPLOYMENTS, Deployment)
+    installed = installed_servers(deployments)
     gone, records = await _gone_servers(cluster, installed, installation, report)
 
     # 2. Remove the marks.
@@ -53,6 +57,10 @@ async def clean_up(
         tell(
             f"Kept a taint that may be Cluster Autoscaler's. If none runs: kubectl taint node {node} {key}-"
         )
+    # Volcano outlives its sidecar, and still needs its nodes.
+    is_gang_gone = Server.GANG in gone and installation.scheduler_name != VOLCANO_SCHEDULER
+    if is_gang_gone and not has_gang_scheduler(deployments):
+        _name_fenced_nodes(FencedNodes(remover.node_taints), installation.scheduler_name, report)
     if remover.errors:
         return remover.errors
 
@@ -63,6 +71,13 @@ async def clean_up(
             await cluster.delete(pod := pod_ref(installation.namespace, _TEST_POD))
             report(f"Deleted {pod}.")
     return [error for error in errors if error]
+
+
+def _name_fenced_nodes(fenced: FencedNodes, scheduler: str, report: Callable[[str], None]) -> None:
+    """The user has set these taints, so only the user removes them."""
+    if scheduler in fenced.by_scheduler:
+        report(fenced.message(scheduler))
+        report(fenced.remedy(scheduler))
 
 
 async def _gone_servers(

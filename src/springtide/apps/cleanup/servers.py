@@ -17,7 +17,7 @@ from springtide.model.gang import VOLCANO_SCHEDULER
 from springtide.state.marks import Server
 from springtide.wire import autoscaler_status, gang_state
 from springtide.wire.k8s.api_resources import ApiResource
-from springtide.wire.k8s.installation import DEPLOYMENTS, Deployment
+from springtide.wire.k8s.installation import Deployment
 from springtide.wire.k8s.pool_kinds import STATUS_CONFIG_MAPS
 from springtide.wire.pools.spec import Schema
 from springtide.wire.providers.metadata import LiveObject
@@ -60,11 +60,11 @@ class _Stored(LiveObject, frozen=True):
     data: dict[str, str] = msgspec.field(default_factory=dict)
 
 
-async def installed_servers(cluster: KubeCluster) -> dict[str, str]:
+def installed_servers(deployments: Sequence[Deployment]) -> dict[str, str]:
     """Return the Deployment of each component. One without replicas is only paused."""
     return {
         item.component: item.label
-        for item in await cluster.list_objects(DEPLOYMENTS, Deployment)
+        for item in deployments
         if item.component and not (item.metadata.deletion_timestamp or item.is_stock_hami)
     }
 

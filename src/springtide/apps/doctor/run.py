@@ -9,7 +9,7 @@ from springtide.apps.doctor import installation_checks as checks
 from springtide.apps.doctor.companion_checks import check_double_purchases
 from springtide.apps.doctor.device_checks import check_devices, config_notes, registered_resources
 from springtide.apps.doctor.kueue_checks import check_kueue
-from springtide.apps.doctor.mark_checks import check_marks
+from springtide.apps.doctor.mark_checks import check_fenced_nodes, check_marks
 from springtide.apps.doctor.pending_checks import check_pending
 from springtide.apps.doctor.plugin_checks import check_plugins
 from springtide.apps.doctor.pod_checks import check_plugin_pods
@@ -76,6 +76,8 @@ async def diagnose(
     if isinstance(cluster, DecodedInput):
         findings += check_status(cluster, installed, now_s)
         await check_marks(probes, cluster, installed, now_s, notes)
+    if listed is not None:
+        await check_fenced_nodes(probes, decoded, listed, now_s)
     workloads = await check_members(probes, decoded.pods, now_s, notes)
     await check_scaling(probes, workloads, now_s, notes)
     services = await probes.items(api.API_SERVICES, api.ListPage[api.ApiService])

@@ -45,7 +45,8 @@ def cleanup(**options: Any) -> None:
     """Remove the marks, pods, Leases and ConfigMaps that uninstalled servers have left.
 
     The chart runs this when you uninstall it or turn a component off. It leaves a server alone that
-    has a Deployment or still writes its state, which takes up to 90 seconds to find out.
+    has a Deployment or still writes its state, which takes up to 90 seconds to find out. It names
+    your own taints for a gang scheduler that is gone, and leaves them to you.
 
     Exit codes: 0 done, 1 something could not be removed, 2 invalid usage, 3 cluster unreachable, 4
     access denied.
