@@ -30,9 +30,10 @@ data:
         enableHTTPS: true
         tlsConfig:
           insecure: true
+        # kube-scheduler preempts only for the resources that it counts itself.
         managedResources:
           - {name: "nvidia.com/gpucores", ignoredByScheduler: true}
-          - {name: "nvidia.com/gpu", ignoredByScheduler: true}
+          - {name: "nvidia.com/gpu", ignoredByScheduler: false}
           - {name: "nvidia.com/gpumem", ignoredByScheduler: true}
           - {name: "nvidia.com/gpumem-percentage", ignoredByScheduler: true}
           - {name: "nvidia.com/priority", ignoredByScheduler: true}

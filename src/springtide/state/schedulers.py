@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from springtide.engine.devices.family import DeviceFamily
+from springtide.engine.placement.kubelet import kubelet_resources
 from springtide.engine.scheduler.framework.framework import Framework, FrameworkConfig
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod
@@ -19,6 +20,7 @@ from springtide.model.pod_selectors import PodSelectors
 from springtide.model.problem import InputProblem
 from springtide.model.resource_claims import DraObjects
 from springtide.model.storage import StorageObjects
+from springtide.state.extenders.classification import classify_extenders
 from springtide.wire.configurations import SCHEDULER_KIND, LoadedSchedulerConfig
 
 if TYPE_CHECKING:
@@ -70,13 +72,29 @@ def build_schedulers(
     managed = [name for family in families.values() for name in family.resource_names()]
     if config is None:
         return SchedulerFrameworks(framework=default_framework(managed, objects))
-    return schedulers_from_config(config, objects, managed)
+    return _from_config(config, objects, managed, _extender_counts(config, families))
 
 
-def schedulers_from_config(
-    config: LoadedSchedulerConfig, objects: ClaimObjects, device_resources: Iterable[str] = ()
+def _extender_counts(
+    config: LoadedSchedulerConfig, families: Mapping[str, DeviceFamily]
+) -> frozenset[str]:
+    """Return the device counts that HAMi's extender manages.
+
+    kube-scheduler may count them too. The kubelet's check gives the same result on a node, and it
+    knows that a template lists its cards, or nothing, where the new node will advertise slots.
+    """
+    managed: set[str] = set()
+    for _, extender in classify_extenders(config, families).simulated:
+        managed.update(resource.name for resource in extender.managed_resources)
+    return kubelet_resources(*families.values()) & managed
+
+
+def _from_config(
+    config: LoadedSchedulerConfig,
+    objects: ClaimObjects,
+    device_resources: Iterable[str],
+    counts: frozenset[str],
 ) -> SchedulerFrameworks:
-    """Build the profiles; raise a document error if kube-scheduler would not start."""
     # Imported late to keep start-up fast: few inputs have a scheduler configuration.
     from springtide.engine.scheduler.profiles import (  # noqa: PLC0415
         TOPOLOGY_SPREAD,
@@ -89,7 +107,12 @@ def schedulers_from_config(
         scheduler = build_scheduler(config.configuration, CONSTRUCTION_VALIDATORS)
     except SchedulerSetupError as error:
         raise startup_error(config, error.path, error.text) from error
-    by_name = {profile.name: objects.framework(profile.framework) for profile in scheduler.profiles}
+    by_name = {}
+    for profile in scheduler.profiles:
+        ignored = profile.framework.ignored_resources | counts
+        by_name[profile.name] = objects.framework(
+            msgspec.structs.replace(profile.framework, ignored_resources=ignored)
+        )
     return SchedulerFrameworks(
         framework=default_framework(
             (*device_resources, *config.configuration.ignored_by_scheduler), objects

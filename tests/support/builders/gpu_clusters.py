@@ -1,5 +1,6 @@
 """API objects for clusters that mix stock device plugins, HAMi and DRA."""
 
+import copy
 import json
 
 from springtide.wire.hami import register
@@ -97,7 +98,10 @@ def _quantities(resources):
 
 
 def own_scheduler():
-    """Return the scheduler's ConfigMap as the chart labels it."""
+    """Return the scheduler's ConfigMap as the chart renders it."""
     labels = {"app.kubernetes.io/part-of": "springtide"}
     config_map = api_object("ConfigMap", "extender", namespace="kube-system", labels=labels)
-    return config_map | {"data": {"scheduler.yaml": json.dumps(HAMI_CONFIG)}}
+    config = copy.deepcopy(HAMI_CONFIG)
+    for resource in config["extenders"][0]["managedResources"]:
+        resource["ignoredByScheduler"] = resource["name"] != GPU
+    return config_map | {"data": {"scheduler.yaml": json.dumps(config)}}

@@ -6,6 +6,7 @@ from typing import Final
 from springtide.apps.doctor.report import Finding
 from springtide.base.annotations import NODE
 from springtide.engine.devices.family import DeviceFamily, DeviceRegistration
+from springtide.engine.devices.stock_plugins import stock_resources
 from springtide.engine.devices.unknown_registrations import UNKNOWN, UnknownRegistrations
 from springtide.engine.extender import node_lock
 from springtide.engine.scheduler.framework.requests import resource_names
@@ -131,7 +132,10 @@ def _check_scheduler(decoded: DecodedInput, families: Families) -> Iterator[Find
     }
     # Nodes advertise the counts, so kube-scheduler may check those too.
     for name in (counts - {resource.name for resource in managed}) | (in_use - counts - ignored):
-        remedy = "List it in managedResources with ignoredByScheduler: true."
+        # kube-scheduler preempts on a stock node only for what it counts.
+        is_stock = any(name in stock_resources(family) for family in families.values())
+        value = "false" if is_stock else "true"
+        remedy = f"List it in managedResources with ignoredByScheduler: {value}."
         yield Finding("managed-resources", label, f"{name} is not left to the extender.", remedy)
     samples = [profile.percentage_of_nodes_to_score for profile in config.profiles]
     samples.append(config.percentage_of_nodes_to_score)

@@ -33,9 +33,11 @@ data:
           certFile: /identity/tls.crt
           keyFile: /identity/tls.key
           {{- end }}
+        # kube-scheduler preempts only for the resources that it counts itself.
         managedResources:
+          {{- $counted := include "springtide.stockResources" $devices | splitList " " }}
           {{- range include "springtide.resourceNames" $devices | splitList " " | compact | uniq }}
-          - {name: {{ quote . }}, ignoredByScheduler: true}
+          - {name: {{ quote . }}, ignoredByScheduler: {{ not (has . $counted) }}}
           {{- end }}
   extender.yaml: |
     apiVersion: springtide.io/v1alpha1
@@ -57,4 +59,16 @@ data:
     {{- toYaml .config | nindent 4 }}
   device-config.yaml: |
     {{- toYaml $devices | nindent 4 }}
+{{- end }}
+
+{{/*
+The resources of a device configuration that a stock device plugin serves, separated by spaces.
+HAMi's plugins advertise them too, so kube-scheduler counts them on every node as the kubelet does.
+*/}}
+{{- define "springtide.stockResources" -}}
+{{- range list "amd" "awsneuron" "biren" "kunlun" "metax" "nvidia" "vastai" }} {{ (get $ . | default dict).resourceCountName }}{{ end }}
+{{- print " " }}{{ (.awsneuron).resourceCoreName }} {{ (.enflame).resourceNameGCU }}
+{{- $chips := .vnpus }}
+{{- if kindIs "map" $chips }}{{ $chips = $chips.configs }}{{ end }}
+{{- range $chips }} {{ .resourceName }}{{ end }}
 {{- end }}
