@@ -18,11 +18,12 @@ from typing import Any, Final
 import msgspec
 from msgspec import structs
 
-from springtide.base.annotations import BIND_PHASE, BIND_TIME, NODE
+from springtide.base.annotations import BIND_PHASE, BIND_TIME, NODE, STOCK_PLUGIN_ONLY
 from springtide.base.quantity import parse
 from springtide.engine.devices.handshake import REQUESTING, kubelet_count
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.devices.rejections import STOCK_PLUGIN
+from springtide.engine.devices.stock_plugins import WholeDevices
 from springtide.engine.extender import (
     AdmissionDecision,
     AnswerBind,
@@ -86,6 +87,10 @@ DIFFERENCES: Final = (
     KnownDifference("simulation", "The live scheduler does not evaluate templates."),
     *FIXED_DEFECTS,
     KnownDifference("forged", "User-supplied allocation annotations are denied."),
+    KnownDifference(
+        "stock plugin",
+        "Whole devices may go to a privileged pod, or one with a node, without HAMi.",
+    ),
     KnownDifference("invalid quantity", "Invalid quantities are denied; HAMi accepts them."),
     KnownDifference("spelling", "Integers are accepted in any notation (1000m, 2.0)."),
     KnownDifference("padding", "Every container has its entry; HAMi omits those without cards."),
@@ -325,10 +330,18 @@ class SchedulerReplay:
                 raise KnownDifferenceError("forged")
             if "expected an integer from" in actual.message:
                 raise KnownDifferenceError("invalid quantity")
+            is_kept_off_hami = pod.node_name or STOCK_PLUGIN_ONLY in dict(actual.annotations)
+            if (
+                actual.is_allowed
+                and is_kept_off_hami
+                and WholeDevices(self.live.families).model(pod)
+            ):
+                raise KnownDifferenceError("stock plugin")
             raise _MismatchError(f"webhook: recorded {recorded}, ours {actual}")
         if not is_allowed:
-            pairs = ((recorded.get("code"), actual.code), (recorded.get("message"), actual.message))
-            if any(expected != value for expected, value in pairs):
+            # Our message may go on with a remedy.
+            messages = actual.message, actual.message.partition("; ")[0]
+            if recorded.get("code") != actual.code or recorded.get("message") not in messages:
                 raise _MismatchError(f"webhook: recorded {recorded}, ours {actual}")
             return
         self._compare_changes(pod, raw, actual, recorded)

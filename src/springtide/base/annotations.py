@@ -28,12 +28,15 @@ RETRY_AT: Final = "springtide.io/retry-at"
 AVOIDED_CARDS: Final = "springtide.io/avoided-cards"
 """On a pending pod: the types that a companion added to `nouse-gputype`, as `v1/EXPIRY/TYPE,TYPE`."""
 
+STOCK_PLUGIN_ONLY: Final = "springtide.io/stock-plugin-only"
+"""On a privileged pod, set at admission: it may run only on a node with a stock device plugin."""
+
 UNTRACKED_LABEL: Final = "springtide.io/untracked"
 """On a Job's pod: the gang scheduler has removed its tracking finalizer, in order to evict it."""
 SUSPENDED_LABEL: Final = "springtide.io/suspended"
 """On an operator's job: the gang scheduler has suspended it, until its evicted pods are gone."""
 MARK_VERSION: Final = "v1"
-"""The value of these two labels."""
+"""The value of these three keys."""
 
 REPLICA: Final = "springtide.io/replica"
 """On a pod: its registration as a member of a stateful service."""

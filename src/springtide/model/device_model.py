@@ -17,6 +17,7 @@ class DeviceModel(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc
 
     One scheduler allocates the devices of a node. So the gang scheduler's pods stay off the HAMi
     nodes of the `foreign` families, and one that `lacks_hami` asks for what only HAMi provides.
+    A privileged pod, whose model `needs_plugin`, stays off the `foreign` families' nodes too.
     """
 
     is_plain: bool = False

@@ -120,7 +120,7 @@ def assemble(
     unrecorded = unrecorded_pods(without_shares, ledger, selector)
     problems.extend(unrecorded)
     # 5. Deny the pods and claims that exceed a quota, whose device usage is known only after step 4.
-    over_quota = denied_by_device_quota(new_pods, families, quotas=ledger.quotas)
+    over_quota = denied_by_device_quota(new_pods, selector, quotas=ledger.quotas)
     admission = _admit_to_quotas(
         decoded, [pod for pod in new_pods if pod.uid not in over_quota], probes, problems
     )

@@ -100,9 +100,9 @@ def _through_webhook(
     result = selector.admit(manifest)
     if isinstance(result, Rejection):
         return result.text
-    return (
-        selector.passes_webhook(result) and _webhook_error(result.node_name, template)
-    ) or result
+    if selector.passes_webhook(result) and (error := _webhook_error(result.node_name, template)):
+        return selector.admit_to_stock_plugin(manifest, result) or error
+    return result
 
 
 def _webhook_error(node_name: str, template: ManifestTemplate | None) -> str:

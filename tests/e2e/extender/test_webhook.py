@@ -132,8 +132,12 @@ def test_webhook_denial_includes_its_reason(plane: ControlPlane, extender: Exten
 
     denied = 'admission webhook "vgpu.hami.io" denied the request: '
     reserved = "annotation hami.io/vgpu-node is reserved for the scheduler; remove it from the pod"
+    remedy = (
+        "remove securityContext.privileged, or request only whole devices, on a node with a stock "
+        "device plugin"
+    )
     assert rejections == [
-        (403, f"{denied}container c1 is privileged"),
+        (403, f"{denied}container c1 is privileged; {remedy}"),
         (403, f"{denied}{reserved}"),
     ]
 

@@ -6,6 +6,7 @@ from pathlib import Path
 
 import pytest
 
+from springtide.base.annotations import STOCK_PLUGIN_ONLY
 from springtide.cli.main import run
 from tests.support.builders.families import SAMPLES
 from tests.support.builders.gpu_clusters import (
@@ -535,6 +536,63 @@ def test_manifest_is_denied_only_where_hamis_webhook_would_deny_it(cli, field, o
     report = cli("why", [*MIXED, *others, pod])
 
     assert (f"{field}: HAMi's webhook denies" in json.dumps(report)) == (others == [HAMI_CONFIG])
+
+
+def privileged(pod):
+    pod["spec"]["containers"][0]["securityContext"] = {"privileged": True}
+    return pod
+
+
+def test_our_webhook_leaves_a_privileged_pod_only_the_stock_nodes(cli):
+    cluster = [own_scheduler(), *MIXED]
+
+    ordinary = cli("why", [*cluster, manifest("p", {GPU: 1})])
+    whole = cli("why", [*cluster, privileged(manifest("p", {GPU: 1}))])
+    share = cli("why", [*cluster, privileged(manifest("p", {GPU: 1, GPU_MEMORY: 1000}))])
+
+    assert fitting_nodes(ordinary) == {"plain-1", "hami-1"}
+    assert fitting_nodes(whole) == {"plain-1"}
+    assert "privileged: HAMi's webhook denies" in json.dumps(share)
+
+
+def test_privileged_pod_waits_for_a_stock_pool_and_says_so(cli):
+    pod = privileged(stored("p", {GPU: 1}, schedulerName=HAMI))
+    pod["metadata"]["annotations"] = {STOCK_PLUGIN_ONLY: "v1"}
+    cluster = [own_scheduler(), hami_node("hami-1", 2), pod]
+    template = {"allocatable": {"cpu": "8", "memory": "32Gi", GPU: "1"}}
+
+    why = cli("why", cluster)
+    plan = cli("plan", [*cluster, node_groups(hami={}, plain={"template": template})])
+
+    assert "HAMi serves no privileged pod" in why["pods"][0]["chain"]
+    assert GPU_MEMORY not in why["pods"][0]["chain"]
+    assert added(plan) == {"plain": 1}
+
+
+@pytest.mark.parametrize(("node", "is_denied"), [("plain-1", False), ("hami-1", True)])
+def test_our_webhook_denies_a_node_name_only_on_a_hami_node(cli, node, is_denied):
+    report = cli("why", [own_scheduler(), *MIXED, manifest("p", {GPU: 1}, nodeName=node)])
+
+    assert ("nodeName: HAMi's webhook denies" in json.dumps(report)) == is_denied
+
+
+@pytest.mark.parametrize("listed", [{}, {GPU: "2"}], ids=["no count", "cards"])
+def test_template_is_filled_by_its_slots_although_kube_scheduler_counts_gpus(cli, listed):
+    template = {"allocatable": {"cpu": "8", "memory": "32Gi", **listed}}
+    groups = node_groups(hami={"template": template, "profile": "a10"})
+    pods = replicas(20, {GPU: 1, GPU_MEMORY: 1000})
+
+    assert added(cli("plan", [own_scheduler(), PROFILE, groups, *pods])) == {"hami": 1}
+
+
+@pytest.mark.parametrize(("cores", "fitting"), [("100", 1), ("99", 0)])
+def test_quota_counts_the_cores_that_a_whole_card_takes_beside_stock_nodes(cli, cores, fitting):
+    quota = api_object("ResourceQuota", "q", namespace="default")
+    quota["spec"] = {"hard": {"limits.nvidia.com/gpucores": cores}}
+
+    plan = cli("plan", [own_scheduler(), *MIXED, quota, manifest("p", {GPU: 1})])
+
+    assert fit_now(plan) == fitting
 
 
 @pytest.mark.parametrize("node", ["hami-1", "plain-1"])

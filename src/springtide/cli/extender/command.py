@@ -168,7 +168,9 @@ HAMI_OPTIONS: Final = (
         metavar="ADDRESS",
         alias="--metrics-bind-address",
     ),
-    _text("--node-label-selector", "Manage only nodes with these labels.", metavar="K=V[,K=V]..."),
+    _text(
+        "--node-label-selector", "Use only HAMi nodes with these labels.", metavar="K=V[,K=V]..."
+    ),
     _duration("--node-lock-timeout", "Time after which a node lock expires. Default: 5m."),
     _duration(
         "--node-lock-retry-timeout",

@@ -12,6 +12,12 @@ HAMI_NODE = Rejection(
     is_unresolvable=True,
     detail="the gang scheduler does not use HAMi's devices",
 )
+NEEDS_STOCK_PLUGIN = Rejection(
+    rule="Admission",
+    reasons=("a privileged pod needs a stock device plugin, not HAMi's",),
+    is_unresolvable=True,
+    detail="HAMi serves no privileged pod; add a stock node, or remove securityContext.privileged",
+)
 NEEDS_HAMI = Rejection(
     rule=HAMI_NODE.rule,
     reasons=("its devices are allocated by HAMi; set schedulerName to HAMi's scheduler",),

@@ -10,7 +10,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.base.annotations import POLICY_KEYS
+from springtide.base.annotations import MARK_VERSION, POLICY_KEYS, STOCK_PLUGIN_ONLY
 from springtide.engine.devices.family import DeviceFamily, DeviceRegistration
 from springtide.model.device_model import DeviceModel
 from springtide.model.node import Node
@@ -52,6 +52,16 @@ def stock_resources(family: DeviceFamily) -> frozenset[str]:
     return frozenset(kind.count for kind in family.registrations() if kind.has_stock_plugin)
 
 
+def is_stock_only(pod: Pod) -> bool:
+    """Return whether admission has ruled out HAMi's nodes for the pod."""
+    return STOCK_PLUGIN_ONLY in pod.annotations
+
+
+def as_stock_only(pod: Pod) -> Pod:
+    """Return a privileged pod as admission stores it."""
+    return replace(pod, annotations={**pod.annotations, STOCK_PLUGIN_ONLY: MARK_VERSION})
+
+
 class WholeDevices:
     """Finds the pods that the extender can also place on nodes with a stock device plugin."""
 
@@ -64,11 +74,14 @@ class WholeDevices:
 
     def model(self, pod: Pod) -> DeviceModel | None:
         """Return the pod's device model, or None if it needs shares or particular devices."""
+        # A selector that is added later does not take a privileged pod to HAMi's nodes.
+        if is_stock_only(pod):
+            return self._model_of_spec(pod.spec, avoids_hami=True)
         if not self._selectors.isdisjoint(pod.annotations):
             return None
-        return self._model_of_spec(pod.spec)
+        return self._model_of_spec(pod.spec, avoids_hami=False)
 
-    def _build_model(self, spec: PodSpec) -> DeviceModel | None:
+    def _build_model(self, spec: PodSpec, *, avoids_hami: bool) -> DeviceModel | None:
         per_node: set[tuple[str, str]] = set()
         for container in (*spec.init_containers, *spec.containers):
             names = {name for name, _ in (*container.requests, *container.limits)}
@@ -81,7 +94,21 @@ class WholeDevices:
         if not per_node:
             return None
         counted = frozenset(name for name, _ in per_node)
-        return DeviceModel(counted=counted, per_node=tuple(sorted(per_node)), needs_plugin=True)
+        foreign = {family for name, family in per_node if avoids_hami and needs(spec, name)}
+        return DeviceModel(
+            counted=counted,
+            per_node=tuple(sorted(per_node)),
+            needs_plugin=True,
+            foreign=tuple(sorted(foreign)),
+        )
+
+
+def needs(spec: PodSpec, resource: str) -> bool:
+    """Return whether a container has a limit above zero, for which the kubelet calls the plugin."""
+    for container in (*spec.init_containers, *spec.containers):
+        if any(name == resource and quantity.nano for name, quantity in container.limits):
+            return True
+    return False
 
 
 def _is_whole(container: Container, family: DeviceFamily) -> bool:

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from springtide.base.resource_names import is_extended_resource
 from springtide.engine.devices.reasons import NODE_UNREGISTERED
 from springtide.engine.devices.reducible_requests import edit_containers, without_resources
-from springtide.engine.devices.rejections import HAMI_NODE
+from springtide.engine.devices.rejections import HAMI_NODE, NEEDS_STOCK_PLUGIN
 from springtide.engine.explain.changes import ObstacleKind
 from springtide.engine.explain.tolerations import missing_tolerations, tolerating_all
 from springtide.engine.explain.trial import PodTrial
@@ -220,7 +220,8 @@ def _kind(
     if NODE_UNREGISTERED in rejection.text:
         has_fault = causes.describe(rejection, rows)
         return ObstacleKind.DEVICE_FAULT if has_fault else ObstacleKind.NOT_OFFERED
-    if rejection.rule in {*tables.families, HAMI_NODE.rule} and rejection.is_unresolvable:
+    device_rules = {*tables.families, HAMI_NODE.rule, NEEDS_STOCK_PLUGIN.rule}
+    if rejection.rule in device_rules and rejection.is_unresolvable:
         return ObstacleKind.WRONG_DEVICES
     return ObstacleKind.CONSTRAINT if rejection.is_unresolvable else ObstacleKind.CONFLICT
 

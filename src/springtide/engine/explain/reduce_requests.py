@@ -22,6 +22,7 @@ from springtide.engine.devices.reducible_requests import (
     reduce_request,
     with_quantity,
 )
+from springtide.engine.devices.stock_plugins import is_stock_only
 from springtide.engine.explain.changes import ChangeKind, SuggestedChange
 from springtide.engine.explain.trial import PodTrial
 from springtide.engine.placement.account import Account
@@ -125,6 +126,8 @@ def _readmit(pod: Pod, trial: PodTrial) -> Pod | None:
     """Return the pod as admission would store it, None if it would be denied."""
     if not trial.class_of(pod).info.device_model.requires_hami:
         return pod
+    if is_stock_only(pod):
+        return None  # A privileged pod gets no share.
     result = admit_pod(pod, trial.tables.families)
     return None if isinstance(result, Rejection) else result
 

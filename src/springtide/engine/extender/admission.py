@@ -5,12 +5,23 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.base.annotations import BIND_PHASE, BIND_TIME, NODE, RESERVED_AT
+from springtide.base.annotations import (
+    BIND_PHASE,
+    BIND_TIME,
+    MARK_VERSION,
+    NODE,
+    RESERVED_AT,
+    STOCK_PLUGIN_ONLY,
+)
 from springtide.engine.devices.family import AdmissionAdditions, DeviceFamily
 from springtide.engine.devices.standard import ignored_annotations
+from springtide.engine.devices.stock_plugins import needs
+from springtide.engine.devices.unsupported import unsupported_error
+from springtide.engine.extender.node_cache import NodeCache
 from springtide.engine.extender.results import AdmissionDecision, SubmittedPod
 from springtide.engine.extender.settings import DeviceSchedulerSettings
 from springtide.engine.placement.admission import admit_pod, quota_denial
+from springtide.model.device_model import DeviceModel
 from springtide.model.pod import Pod
 from springtide.model.quotas import QuotaTracker
 from springtide.model.rejection import Rejection
@@ -23,6 +34,10 @@ SCHEDULER_ANNOTATIONS: Final = frozenset({NODE, RESERVED_AT, BIND_PHASE, BIND_TI
 HAMI_PREFIX: Final = "hami.io/"
 NUMA_ALIGNMENT: Final = "hami.io/numa-alignment"
 """On a pod: lets HAMi's device plugin ask for another card with /refit, which is not served."""
+NO_STOCK_NODE: Final = (
+    "a privileged pod gets devices only from a stock device plugin, which no node has now; "
+    "to use HAMi's nodes, remove securityContext.privileged"
+)
 
 Families = Mapping[str, DeviceFamily]
 
@@ -33,9 +48,10 @@ def admit(
     settings: DeviceSchedulerSettings,
     *,
     quotas: QuotaTracker,
-    unsupported: str = "",
+    nodes: NodeCache,
+    whole: DeviceModel | None,
 ) -> AdmissionDecision:
-    """Mutate or deny a pod. `unsupported` is the error for another vendor's devices."""
+    """Mutate or deny a pod. `whole` is its model if a stock device plugin can serve it."""
     pod = submitted.pod
     if not pod.spec.containers:
         return _deny("pod has no containers")
@@ -44,8 +60,12 @@ def admit(
         return _deny(f"annotation {forged} is reserved for the scheduler; remove it from the pod")
     if _is_other_scheduler(submitted.scheduler_name, settings):
         return AdmissionDecision(is_allowed=True, message=OTHER_SCHEDULER)
-    if unsupported:
+    if unsupported := unsupported_error(pod, settings.unsupported_resources):
         return _deny(unsupported)
+    if whole and pod.node_name and not _calls_hami_plugin(pod, whole, nodes):
+        return AdmissionDecision(is_allowed=True)
+    if whole and submitted.privileged and not pod.node_name:
+        return _admit_privileged(pod, whole, settings, nodes)
     mutated = admit_pod(pod, families)
     if isinstance(mutated, Rejection):
         return AdmissionDecision(is_allowed=False, code=INTERNAL_ERROR, message=mutated.text)
@@ -59,7 +79,34 @@ def admit(
     decision = (
         _mutate(submitted, mutated, settings, added) if rejection is None else _deny(rejection.text)
     )
+    if whole and nodes.has_stock_nodes():
+        # Kueue and node autoscalers would look for a default such as `nvidia.com/gpucores` on the
+        # stock nodes too. The filter applies the defaults on HAMi's nodes.
+        decision = replace(decision, spec=None)
     return replace(decision, warnings=_warnings(pod, families))
+
+
+def _calls_hami_plugin(pod: Pod, whole: DeviceModel, nodes: NodeCache) -> bool:
+    """Return whether the kubelet of the pod's node is known to ask HAMi's plugin for its devices."""
+    return any(
+        needs(pod.spec, name) and nodes.runs_hami(pod.node_name, name) for name in whole.counted
+    )
+
+
+def _admit_privileged(
+    pod: Pod, whole: DeviceModel, settings: DeviceSchedulerSettings, nodes: NodeCache
+) -> AdmissionDecision:
+    """Keep a pod off HAMi's nodes, on which it would see the devices that other pods share.
+
+    It is admitted even without a stock node, because a pool may scale up from zero for it.
+    """
+    waits = not nodes.has_stock_nodes() and any(needs(pod.spec, name) for name in whole.counted)
+    return AdmissionDecision(
+        is_allowed=True,
+        scheduler_name=settings.scheduler_name,
+        annotations=((STOCK_PLUGIN_ONLY, MARK_VERSION),),
+        warnings=(NO_STOCK_NODE,) if waits else (),
+    )
 
 
 def _warnings(pod: Pod, families: Families) -> tuple[str, ...]:
@@ -97,11 +144,17 @@ def _runtime_class(added: Sequence[AdmissionAdditions]) -> str:
 def _check_pod(
     submitted: SubmittedPod, mutated: Pod, settings: DeviceSchedulerSettings, *, is_claimed: bool
 ) -> Rejection | None:
-    """Reject a device pod that is privileged, already has a node, or depends on /refit."""
+    """Reject a pod for HAMi's devices that is privileged, has a node, or depends on /refit."""
     if is_claimed and submitted.privileged:
-        return _rejection(f"container {submitted.privileged} is privileged")
+        return _rejection(
+            f"container {submitted.privileged} is privileged; remove securityContext.privileged, "
+            "or request only whole devices, on a node with a stock device plugin"
+        )
     if is_claimed and mutated.node_name and settings.scheduler_name:
-        return _rejection("pod has node assigned")
+        return _rejection(
+            "pod has node assigned; HAMi's devices need the scheduler, so select the node by its "
+            "label kubernetes.io/hostname instead"
+        )
     alignment = mutated.annotations.get(NUMA_ALIGNMENT, "")
     if is_claimed and alignment.strip().lower() not in ("", "best-effort"):
         return _rejection(

@@ -95,6 +95,14 @@ class NodeCache:
     def has_stock_nodes(self) -> bool:
         return bool(self._stock)
 
+    def runs_hami(self, name: str, resource: str) -> bool:
+        """Return whether a node is known, and shows that HAMi's plugin serves this count there."""
+        entry = self._nodes.get(name)
+        if entry is None:
+            return False
+        family, kind = self._kind_by_resource[resource]
+        return bool(hami_annotations(kind, entry.node)) or (name, family) in self._plugins
+
     def set_plugin(self, uid: str, node: str, family: str) -> None:
         """Record that a pod is a node's HAMi device plugin of this family, or is none with ''."""
         before = self._plugin_by_uid.get(uid)
@@ -235,12 +243,7 @@ class NodeCache:
             family, kind = self._kind_by_resource[name]
             if family in inventories:
                 counts.append((name, quantity))
-            elif (
-                kind.has_stock_plugin
-                and not hami_annotations(kind, node)
-                and (node.name, family) not in self._plugins
-                and self._is_selected(node)
-            ):
+            elif kind.has_stock_plugin and not self.runs_hami(node.name, name):
                 counts.append((name, quantity))
                 self._stock.add(node.name)
         return tuple(counts)

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 
 from springtide.base.annotations import NODE, NODE_LOCK
 from springtide.engine.devices.family import DeviceFamily, NodeLockSpec
-from springtide.engine.devices.stock_plugins import hami_plugin_family
+from springtide.engine.devices.stock_plugins import WholeDevices, hami_plugin_family
 from springtide.engine.devices.unsupported import unsupported_error
 from springtide.engine.extender import admission, events
 from springtide.engine.extender.allocations import AllocationStore
@@ -98,6 +98,7 @@ class DeviceScheduler:
         self._classes = DeviceClassifier(
             families, self.ledger, has_stock_nodes=self.nodes.has_stock_nodes
         )
+        self._whole = WholeDevices(families)
         self._quota_cache = QuotaCache(families)
         self._unsupported = settings.unsupported_resources
         self.nominations = Nominations(self.allocations)
@@ -343,10 +344,13 @@ class DeviceScheduler:
 
     def admit(self, submitted: SubmittedPod) -> AdmissionDecision:
         """Mutate or deny a pod."""
-        quotas = self.ledger.quotas
-        unsupported = unsupported_error(submitted.pod, self._unsupported)
         return admission.admit(
-            submitted, self.families, self.settings, quotas=quotas, unsupported=unsupported
+            submitted,
+            self.families,
+            self.settings,
+            quotas=self.ledger.quotas,
+            nodes=self.nodes,
+            whole=self._whole.model(submitted.pod),
         )
 
     def class_of(self, pod: Pod) -> PodClass:

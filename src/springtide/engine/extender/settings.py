@@ -13,7 +13,7 @@ class DeviceSchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
     """Settings of one scheduler process. Times are in seconds.
 
     - `scheduler_name`: set on pods that request devices, unless empty.
-    - `node_selector`: labels of the nodes to manage.
+    - `node_selector`: labels of the HAMi nodes to manage.
     - `lock_timeout_s`: lifetime of a node lock.
     - `lock_wait_s`, `single_wait_s`: how long gang members and other pods wait for the lock.
     - `reservation_timeout_s`: lifetime of a reservation that is not bound.

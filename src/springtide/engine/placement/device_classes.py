@@ -10,7 +10,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from springtide.engine.devices.family import DeviceFamily
-from springtide.engine.devices.stock_plugins import WholeDevices
+from springtide.engine.devices.stock_plugins import WholeDevices, is_stock_only
 from springtide.engine.placement.classes import PodClass, PodClassifier
 from springtide.model.device_model import HAMI_MODEL, DeviceModel
 from springtide.model.ledger import Ledger
@@ -62,7 +62,8 @@ class DeviceClassifier:
         )
 
     def _device_model(self, pod: Pod) -> DeviceModel:
-        if self._has_stock_nodes is None or not self._has_stock_nodes():
+        has_stock_nodes = self._has_stock_nodes is not None and self._has_stock_nodes()
+        if not has_stock_nodes and not is_stock_only(pod):
             return HAMI_MODEL
         return self._whole.model(pod) or HAMI_MODEL
 

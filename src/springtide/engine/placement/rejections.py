@@ -9,7 +9,12 @@ import numpy as np
 import numpy.typing as npt
 
 from springtide.engine.devices.family import PodDeviceRequest
-from springtide.engine.devices.rejections import HAMI_NODE, STOCK_PLUGIN, unregistered
+from springtide.engine.devices.rejections import (
+    HAMI_NODE,
+    NEEDS_STOCK_PLUGIN,
+    STOCK_PLUGIN,
+    unregistered,
+)
 from springtide.engine.placement.context import PlacementContext
 from springtide.engine.placement.exact import ExactFit
 from springtide.engine.placement.kubelet import insufficient
@@ -49,7 +54,8 @@ class RejectionBuilder:
                 assert table.pod_class.rejection is not None
                 return table.pod_class.rejection
             case _ if code == FOREIGN:
-                return HAMI_NODE
+                is_privileged = table.pod_class.info.device_model.needs_plugin
+                return NEEDS_STOCK_PLUGIN if is_privileged else HAMI_NODE
             case _ if code == KUBELET:
                 return insufficient(table.pod_class.kubelet_amounts[int(table.detail[row])][0])
             case _ if request is not None and code >= UNREGISTERED:

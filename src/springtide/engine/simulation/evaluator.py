@@ -10,7 +10,7 @@ import msgspec
 from msgspec.structs import replace
 
 from springtide.engine.devices.family import DeviceFamily, PodDeviceRequest
-from springtide.engine.devices.rejections import unregistered
+from springtide.engine.devices.rejections import NEEDS_STOCK_PLUGIN, unregistered
 from springtide.engine.devices.unsupported import unsupported_error
 from springtide.engine.placement.classes import PodClass
 from springtide.engine.placement.context import PlacementContext
@@ -104,6 +104,8 @@ class DeviceEvaluator:
             view = devices_of(request.family)
             if isinstance(view, Rejection):
                 return view
+            if request.family in pod_class.info.device_model.foreign:
+                return NEEDS_STOCK_PLUGIN
             result = self.exact.on_view(request, view)
             if isinstance(result, Rejection):
                 devices = view.inventory if request.reads_ids else view.cache_key

@@ -133,7 +133,7 @@ class NodeInspector:
         """Return an inspected node's state with the devices of its stock plugins."""
         text = node.annotations.get(PODS_ANNOTATION)
         pods = () if text is None else self._read_pods(text)
-        if isinstance(pods, str) or not self._resolver.is_selected(node):
+        if isinstance(pods, str):
             return state
         counts = self.stock.counts(node, allocatable, pods, _unregistered(state))
         return NodeDeviceState(state.devices, counts) if counts else state

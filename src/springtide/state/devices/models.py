@@ -8,8 +8,13 @@ from msgspec.structs import replace
 
 from springtide.base.annotations import NODE
 from springtide.engine.devices.family import DeviceFamily
-from springtide.engine.devices.stock_plugins import WholeDevices
-from springtide.engine.placement.admission import admit_pod
+from springtide.engine.devices.stock_plugins import (
+    WholeDevices,
+    as_stock_only,
+    is_stock_only,
+    needs,
+)
+from springtide.engine.placement.admission import admit_pod, quota_denial
 from springtide.engine.scheduler.framework.requests import (
     SPEC_CACHE_ENTRIES,
     pod_requests,
@@ -19,6 +24,7 @@ from springtide.model.device_model import HAMI_MODEL, DeviceModel, DeviceModelOp
 from springtide.model.device_requests import may_count_devices
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod, PodSpec
+from springtide.model.quotas import QuotaTracker
 from springtide.model.rejection import Rejection
 from springtide.state.devices.nodes import DeviceNodes
 from springtide.state.extenders.classification import classify_extenders
@@ -68,7 +74,9 @@ class DeviceModelSelector:
         is_renamed = bool(self.managed) and HAMI_SCHEDULER not in self.profiles
         self.hami_scheduler = min(self.profiles) if is_renamed else HAMI_SCHEDULER
         is_mixed = option == "auto" and not self.nodes.plain_resources.isdisjoint(self._resources)
-        self._whole = WholeDevices(families) if decoded.has_own_extender and is_mixed else None
+        self._whole = WholeDevices(families)
+        self._has_own_extender = decoded.has_own_extender
+        self._uses_stock_nodes = decoded.has_own_extender and is_mixed
         # A trimmed or hand-written dump may lack the times.
         self._undated = {pod.key for pod in decoded.pods if not (pod.created or pod.node_name)}
         self._by_spec: dict[PodSpec, DeviceModel] = {}
@@ -85,7 +93,8 @@ class DeviceModelSelector:
             return _LACKS_HAMI
         if self.bypasses_hami(pod):
             return DeviceModel(is_plain=True, counted=resource_names(pod.spec))
-        if self._whole and self.calls_hami(pod.spec) and (whole := self._whole.model(pod)):
+        may_be_whole = self._uses_stock_nodes or (is_stock_only(pod) and self.option == "auto")
+        if may_be_whole and self.calls_hami(pod.spec) and (whole := self._whole.model(pod)):
             return replace(whole, counted=whole.counted | model.counted)
         if model.per_node and (
             NODE in pod.annotations or not self._annotations.isdisjoint(pod.annotations)
@@ -105,9 +114,34 @@ class DeviceModelSelector:
             and self.option != "plain"
         ):
             manifest = replace(manifest, spec=_with_scheduler(manifest.spec, self.hami_scheduler))
-        model = self.select(manifest)
-        is_mutated = model.requires_hami or model.needs_plugin
+        is_mutated = self.select(manifest).requires_hami
         return admit_pod(manifest, self._families) if is_mutated else manifest
+
+    def admit_to_stock_plugin(self, manifest: Pod, admitted: Pod) -> Pod | None:
+        """Return a pod that is privileged or has a node as Springtide's webhook stores it.
+
+        Returns None if the pod is denied, as each is by HAMi's own webhook.
+        """
+        whole = self._whole.model(manifest) if self._has_own_extender else None
+        if whole is None:
+            return None
+        if not manifest.node_name:
+            spec = _with_scheduler(manifest.spec, admitted.spec.scheduler_name)
+            return as_stock_only(replace(manifest, spec=spec))
+        for name, family in whole.per_node:
+            if needs(manifest.spec, name) and manifest.node_name in self.nodes.hami_nodes[family]:
+                return None
+        return manifest
+
+    def quota_denial(self, admitted: Pod, quotas: QuotaTracker) -> Rejection | None:
+        """Return the webhook's denial for a quota, which counts the defaults that it leaves out."""
+        if not quotas.limits_of(admitted.namespace):
+            return None
+        model, charged = self.select(admitted), admitted
+        if model.needs_plugin and not model.foreign:
+            defaulted = admit_pod(admitted, self._families)
+            charged = defaulted if isinstance(defaulted, Pod) else admitted
+        return quota_denial(charged, self._families, quotas=quotas)
 
     def passes_webhook(self, admitted: Pod) -> bool:
         """Return whether the input shows HAMi's scheduler, and its webhook takes this new pod."""

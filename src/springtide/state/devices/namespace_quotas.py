@@ -9,12 +9,12 @@ from collections.abc import Iterable, Iterator, Mapping
 from springtide.base.quantity import Quantity
 from springtide.engine.devices.family import DeviceFamily, recorded_on
 from springtide.engine.devices.requests import INT32_MAX
-from springtide.engine.placement.admission import quota_denial
 from springtide.model.device import Allocation
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.quotas import LIMITS_PREFIX, NamespaceQuota, QuotaTracker
 from springtide.model.resources import AmountList
+from springtide.state.devices.models import DeviceModelSelector
 from springtide.state.reporting.text import with_detail
 
 
@@ -79,19 +79,14 @@ def charges_of(
 
 
 def denied_by_device_quota(
-    manifests: Iterable[Pod], families: Mapping[str, DeviceFamily], *, quotas: QuotaTracker
+    manifests: Iterable[Pod], selector: DeviceModelSelector, *, quotas: QuotaTracker
 ) -> dict[str, tuple[Pod, str]]:
     """Return, by UID, the pods that HAMi's webhook would deny at the current usage."""
-    rejected = (
-        (pod, rejection)
-        for pod in manifests
-        if not pod.node_name
-        and (rejection := quota_denial(pod, families, quotas=quotas)) is not None
-    )
-    return {
-        pod.uid: (pod, f"would be denied at admission: {with_detail(rejection)}")
-        for pod, rejection in rejected
-    }
+    denied = {}
+    for pod in manifests:
+        if not pod.node_name and (rejection := selector.quota_denial(pod, quotas)):
+            denied[pod.uid] = pod, f"would be denied at admission: {with_detail(rejection)}"
+    return denied
 
 
 def _problem(quota: NamespaceQuota, resource: str, message: str) -> InputProblem:

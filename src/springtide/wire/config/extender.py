@@ -109,7 +109,7 @@ class ExtenderDocument(Strict, frozen=True, kw_only=True):
     node_choice: Literal["extender", "scheduler"] = BY_EXTENDER
     """The component that selects the node."""
     node_selector: dict[str, str] = {}
-    """Manage only nodes with these labels."""
+    """Use only HAMi nodes with these labels."""
     node_lock_timeout: str = "5m"
     """Lifetime of a node lock."""
     node_lock_retry_timeout: str = "28s"

@@ -5,7 +5,7 @@ import re
 from functools import lru_cache
 from typing import Final
 
-from springtide.base.annotations import AVOIDED_CARDS
+from springtide.base.annotations import AVOIDED_CARDS, STOCK_PLUGIN_ONLY
 from springtide.model.accelerators import DRIVER_RESOURCES
 from springtide.model.gang_job import CHECKPOINT_ANNOTATION
 from springtide.model.mig_config import MIG_STATE
@@ -153,7 +153,7 @@ def is_key_known(key: str) -> bool:
     if key in workloads.KEYS or key in npu_words.KEYS or key in CAPACITY_LABELS:
         return True
     if (
-        key in {AVOIDED_CARDS, CHECKPOINT_ANNOTATION, GKE_RESERVATION, MIG_STATE}
+        key in {AVOIDED_CARDS, CHECKPOINT_ANNOTATION, GKE_RESERVATION, MIG_STATE, STOCK_PLUGIN_ONLY}
         or key in HOOK_KEYS
         or key in KUBEFLOW_LABELS
     ):

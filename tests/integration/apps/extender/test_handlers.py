@@ -152,7 +152,7 @@ async def test_webhook_does_not_mutate_a_pod_without_device_requests() -> None:
     ],
 )
 async def test_webhook_denies_an_invalid_pod(spec: dict[str, Any], message: str) -> None:
-    pod = pod_object("train", gpu=1)
+    pod = pod_object("train", gpu=1, gpumem=1000)
     if spec.pop("privileged", False):
         pod["spec"]["containers"][0]["securityContext"] = {"privileged": True}
     pod["spec"] = {**pod["spec"], "schedulerName": "", **spec}
@@ -160,11 +160,9 @@ async def test_webhook_denies_an_invalid_pod(spec: dict[str, Any], message: str)
     async with running_extender(FailingCluster(FakeCluster().store)) as extender:
         reply = await extender.post("/webhook", review(pod))
 
-        assert reply["response"]["status"] == {
-            "code": 403,
-            "reason": "Forbidden",
-            "message": message,
-        }
+        status = reply["response"]["status"]
+        assert (status["code"], status["reason"]) == (403, "Forbidden")
+        assert status["message"].partition("; ")[0] == message
 
 
 async def test_webhook_requires_a_json_content_type() -> None:

@@ -101,7 +101,9 @@ def test_a_pod_without_devices_keeps_its_scheduler() -> None:
 def test_pod_with_a_node_name_is_denied() -> None:
     decision = admit(replace(SHARED, node_name="n1"))
 
-    assert (decision.is_allowed, decision.message) == (False, "pod has node assigned")
+    assert not decision.is_allowed
+    assert decision.message.startswith("pod has node assigned; ")
+    assert "kubernetes.io/hostname" in decision.message
 
 
 def test_a_pod_without_containers_is_denied() -> None:
@@ -118,11 +120,11 @@ def test_a_pod_of_another_scheduler_is_not_changed() -> None:
     )
 
 
-def test_a_privileged_container_may_not_have_devices() -> None:
+def test_a_privileged_container_may_not_have_a_share() -> None:
     denied = admit(SHARED, privileged="main")
     allowed = admit(pod("p", cpu=1), privileged="main")
 
-    assert denied.message == "container main is privileged"
+    assert denied.message.startswith("container main is privileged; remove securityContext")
     assert allowed.is_allowed
 
 

@@ -3,6 +3,7 @@
 import pytest
 
 from springtide.apps.simulation.sessions import build_context
+from springtide.base.annotations import STOCK_PLUGIN_ONLY
 from tests.support.harness.simulation_service import (
     fitting_nodes,
     node,
@@ -56,6 +57,16 @@ def test_profile_takes_precedence_over_the_advertised_count():
     result = simulate_filter(pod(gpu=2), stock("10", labels={"pool": "a"}), context=context)
 
     assert reasons(result) == {"t": "NodeInsufficientDevice"}
+
+
+def test_privileged_pod_fits_a_stock_template_and_none_of_hami():
+    context = build_context(profiles=[profile("one-card", pool="a")])
+    shared, privileged = stock("10", labels={"pool": "a"}), pod(gpu=1)
+    privileged["metadata"]["annotations"] = {STOCK_PLUGIN_ONLY: "v1"}
+
+    assert fitting_nodes(simulate_filter(privileged, stock(), context=context)) == ["t"]
+    assert fitting_nodes(simulate_filter(pod(gpu=1), shared, context=context)) == ["t"]
+    assert "privileged" in reasons(simulate_filter(privileged, shared, context=context))["t"]
 
 
 def test_malformed_count_is_an_error_of_the_request():
