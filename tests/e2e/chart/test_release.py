@@ -61,7 +61,8 @@ def test_install_upgrade_rollback_and_uninstall(cluster):
         schedule_gang(cluster)
         serve_external_metric(cluster, metrics)
         guard_scale_down(cluster, metrics)
-        # kube-scheduler may still be backing off from the pod that needed a new node.
+        # No event wakes this pod once its node has devices, so kube-scheduler must try it unasked.
+        eventually(lambda: node_of(cluster.plane, "needs-l4"), bool)
         eventually(lambda: doctor(cluster.plane), lambda findings: not findings)
     assert set(cluster.stop(*OTHERS).values()) == {0}
     for name in set(cluster.plane.processes.names) - {"kube-apiserver"}:

@@ -91,7 +91,9 @@ spec:
         - name: kube-scheduler
           # The minor version must match the cluster's.
           image: {{ include "springtide.image" (list $root "extender.kubeScheduler.image" .image.repository $tag) | quote }}
-          command: [kube-scheduler, --config=/config/scheduler.yaml]
+          # kube-scheduler does not wake a pod with a share when a new node's devices appear, because no node
+          # advertises shares. It looks for forgotten pods every 30 s, but by default only after five minutes.
+          command: [kube-scheduler, --config=/config/scheduler.yaml, --pod-max-in-unschedulable-pods-duration=5s]
           livenessProbe:
             httpGet: {path: /healthz, port: 10259, scheme: HTTPS}
             timeoutSeconds: 5
