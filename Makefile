@@ -8,7 +8,8 @@ JOBS ?= auto
 E2E_JOBS ?= 2
 SINCE ?= origin/main
 MATRIX ?= 1.30 1.32 1.33 1.34
-MATRIX_TESTS := tests/e2e/extender/test_matrix.py tests/e2e/gang/test_gang_dra_versions.py
+MATRIX_TESTS := tests/e2e/extender/test_matrix.py tests/e2e/gang/test_gang_dra_versions.py \
+	tests/e2e/chart/test_policy.py tests/e2e/replicas/test_own_pod_policy.py
 IMAGE ?= springtide
 PLATFORM ?= linux/amd64
 BUILDER ?= $(shell command -v docker || command -v podman || command -v buildah)
@@ -244,7 +245,7 @@ $(CACHE)/kubernetes-%/bin/kube-apiserver:
 		--channel conda-forge kubernetes-server=$* etcd
 
 .PHONY: e2e-matrix
-e2e-matrix: controlplane $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ## Run the extender's core scenarios and DRA on several Kubernetes versions (needs Go and micromamba)
+e2e-matrix: controlplane kubectl $(MATRIX:%=$(CACHE)/kubernetes-%/bin/kube-apiserver) ## Run the extender's core scenarios, DRA and the admission policies on several Kubernetes versions (needs Go and micromamba)
 	for version in $(MATRIX); do \
 		KUBEBUILDER_ASSETS=$(CACHE)/kubernetes-$$version/bin SPRINGTIDE_KUBERNETES=$$version \
 			$(PYTEST) --fail-on-skip $(MATRIX_TESTS) $(ARGS) || exit; \

@@ -1,6 +1,7 @@
 """The one list of what the servers write on others' objects, and how each mark is undone.
 
-`cleanup`, `doctor`, `consolidate` and the manual use it. A test fails if a server writes another key.
+`cleanup`, `doctor`, `consolidate`, the manual and the chart's admission policy use it. A test fails if
+a server writes another key.
 """
 
 from collections.abc import Callable, Iterable, Mapping
@@ -82,12 +83,17 @@ class CreatedPods(msgspec.Struct, frozen=True):
 
 
 class LastingKeys(msgspec.Struct, frozen=True):
-    """Keys that outlast their `writer` for a `reason`. `patterns` are globs, separated by spaces."""
+    """Keys that outlast their `writer` for a `reason`.
+
+    `patterns` are separated by spaces, and a `*` in them stands for any text without a slash.
+    """
 
     writer: str
     kind: str
     patterns: str
     reason: str
+    field: Field = "annotation"
+    is_set_at_creation: bool = False
 
 
 _EXTENDER, _AUTOSCALER, _GANG = Server.EXTENDER, Server.AUTOSCALER, Server.GANG
@@ -161,12 +167,23 @@ LASTING_KEYS: Final = (
         _EXTENDER,
         "Pod",
         "hami.io/vgpu-node hami.io/vgpu-time hami.io/bind-phase hami.io/bind-time "
-        "hami.io/*-allocated hami.io/*-to-allocate hami.io/vgpu-mig-allocations *predicate-* "
-        "huawei.com/Ascend* enflame.com/gcu-* assigned-containers metax-tech.com/*-allocated "
-        "mthreads.com/gpu-index iluvatar.ai/* *NEURON_* BAIDU_COM_DEVICE_IDX CAMBRICON_DSMLU_*",
+        "hami.io/*-allocated hami.io/*-to-allocate hami.io/vgpu-mig-allocations predicate-time "
+        "huawei.com/* enflame.com/gcu-* assigned-containers metax-tech.com/*-allocated "
+        "metax-tech.com/predicate-time mthreads.com/gpu-index mthreads.com/predicate-* iluvatar.ai/* "
+        "aws.amazon.com/predicate-node *NEURON_* BAIDU_COM_DEVICE_IDX CAMBRICON_DSMLU_*",
         "They record which devices a pod has. The device plugins and HAMi's scheduler read them.",
     ),
-    LastingKeys(_EXTENDER, "Pod", keys.SCHEDULER_ROLE, "It is only on the extender's own pods."),
+    LastingKeys(
+        _EXTENDER,
+        "Pod",
+        keys.STOCK_PLUGIN_ONLY,
+        "The webhook sets it on a new privileged pod, and other schedulers ignore it.",
+        is_set_at_creation=True,
+    ),
+    LastingKeys(_EXTENDER, "Pod", keys.NODE, "As a label, it records the pod's node.", "label"),
+    LastingKeys(
+        _EXTENDER, "Pod", keys.SCHEDULER_ROLE, "It is only on the extender's own pods.", "label"
+    ),
     LastingKeys(
         _EXTENDER,
         "Node",
@@ -178,6 +195,8 @@ LASTING_KEYS: Final = (
         "Node",
         "springtide.io/kwok-group",
         "It is only on the simulated nodes of the provider `kwok`, which stay like any others.",
+        "label",
+        is_set_at_creation=True,
     ),
     LastingKeys(
         _GANG,
@@ -187,7 +206,7 @@ LASTING_KEYS: Final = (
         "huawei.com/scheduler.softShareDev.* ascend.kubectl.kubernetes.io/*-configuration",
         "They record a pod's rank and chips, for MindCluster's device plugin and operator.",
     ),
-    LastingKeys(_GANG, "Pod", HASH_LABEL, "It joins a moved replica to its ReplicaSet."),
+    LastingKeys(_GANG, "Pod", HASH_LABEL, "It joins a moved replica to its ReplicaSet.", "label"),
     LastingKeys(
         _GANG,
         "PersistentVolumeClaim",

@@ -1,15 +1,13 @@
-"""Where the real kube-scheduler puts our pods, what the companion may do, and a hook that cannot run."""
+"""Where the real kube-scheduler puts our pods, and a hook that cannot run."""
 
 import json
-import subprocess
 
 import pytest
 
 from tests.e2e.support.helm_cluster import helm_cluster
-from tests.e2e.support.objects import NODES, a_pod
+from tests.e2e.support.objects import NODES
 from tests.support.harness.polling import eventually
 from tools.chart import CHART, DEPLOY
-from tools.kubectl import find_kubectl
 
 INSTALL = ("install", "springtide", CHART, "--set=image.repository=springtide")
 COMPANION = "--set=autoscaler.enabled=true,autoscaler.cloudProvider=placeholder"
@@ -59,26 +57,6 @@ def test_our_pods_take_gpu_nodes_only_if_there_is_no_system_node(cluster, system
     places = {(pod["metadata"]["generateName"], pod["spec"]["nodeName"]) for pod in pods}
     assert {node[:-3] for _, node in places} == {"system" if system_nodes else "gpu"}
     assert len(places) == (5 if system_nodes == 1 else 9), "replicas share a node needlessly"
-
-
-def test_the_companion_can_run_no_code_as_another_account(cluster):
-    cluster.helm(*INSTALL, COMPANION)
-    cluster.plane.create(f"{cluster.core}/pods", a_pod("dns"))
-
-    def refusal(*arguments, namespace="kube-system"):
-        access = f"--kubeconfig={cluster.plane.kubeconfig('admin')}", f"--namespace={namespace}"
-        user = "--as=system:serviceaccount:kube-system:springtide-autoscaler"
-        command = [find_kubectl(), *access, user, *arguments, "--dry-run=server"]
-        return subprocess.run(command, capture_output=True, text=True, check=False).stderr
-
-    # kubectl would get a pod that is named, and the companion may only list.
-    pod = "pods", "--field-selector=metadata.name=dns"
-    eventually(lambda: refusal("label", *pod, "a=b"), lambda text: "may change only" in text)
-    assert "may change only" in refusal("set", "image", "pods", "--all", "*=other")
-    assert "may delete only its placeholders" in refusal("delete", *pod)
-    assert refusal("annotate", *pod, "a=b") == ""
-    assert "cannot create" in refusal("run", "a", "--image=a")
-    assert "restricted" in refusal("run", "a", "--image=a", namespace="springtide-placeholders")
 
 
 def test_a_cleanup_that_cannot_run_leaves_no_release_and_no_permission(cluster):

@@ -2,6 +2,7 @@
 
 import subprocess
 import sys
+from urllib.error import HTTPError
 
 import pytest
 
@@ -149,6 +150,26 @@ def test_a_ray_job_stays_suspended_if_its_user_applies_that_meanwhile(pool):
 
     eventually(lambda: is_marked(pool), False.__eq__)
     consistently(lambda: pool.stored()["spec"]["suspend"], bool, for_s=3)
+
+
+def test_a_users_patch_is_refused_meanwhile_and_holds_once_the_label_is_gone(pool):
+    train_ray_job(pool, stop_s=4)
+    path = f"/apis/ray.io/v1/namespaces/{pool.name}/rayjobs/train"
+    held = pool.bed.proxy.hold(SUSPENDED)
+    pool.serve(1)
+    held.wait()
+    resume = pool.bed.proxy.hold(RESUME)
+    held.release()
+
+    with pytest.raises(HTTPError, match="403") as refused:
+        pool.plane.patch(path, {"spec": {"suspend": True}})
+    refused.value.close()
+    # The scheduler has read the label, and its write is on the way.
+    resume.wait()
+    pool.plane.patch(path, {"metadata": {"labels": {SUSPENDED_LABEL: None}}})
+    resume.release()
+
+    consistently(lambda: pool.stored()["spec"].get("suspend"), bool, for_s=3)
 
 
 @pytest.mark.parametrize("kills", [1, 2])

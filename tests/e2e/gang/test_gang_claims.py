@@ -1,22 +1,20 @@
 """`gang run` binds volumes and allocates resource claims, with only the chart's permissions."""
 
 import signal
-from pathlib import Path
 
 import pytest
 
 from tests.e2e.support.bulk import NODE_GRACE_S
 from tests.e2e.support.commands import PlaneOptions
-from tests.e2e.support.helm_cluster import helm
 from tests.e2e.support.intercepting_proxy import RequestMatcher, intercepting_proxy
 from tests.e2e.support.npu_cluster import PODS, SETS, NpuCluster
 from tests.e2e.support.rbac import grant
+from tests.e2e.support.volcano_cluster import chart_permissions
 from tests.support.builders import gang_objects as objects
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.polling import eventually
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(600)]
-CHART = Path(__file__).parents[3] / "deploy" / "charts" / "springtide"
 DRA = "/apis/resource.k8s.io/v1"
 CLAIMS, JOBS = f"{DRA}/namespaces/default/resourceclaims", "/apis/batch/v1/namespaces/default/jobs"
 VOLUMES, PVCS = "/api/v1/persistentvolumes", "/api/v1/namespaces/default/persistentvolumeclaims"
@@ -36,14 +34,8 @@ def proxy(plane):
 
 @pytest.fixture(scope="module")
 def shared_cluster(plane, proxy, tmp_path_factory):
-    manifest = tmp_path_factory.mktemp("chart") / "rbac.yaml"
-    flags = [
-        "-n=kube-system",
-        "--set=gang.enabled=true,image.repository=springtide",
-        "-s=templates/gang/rbac.yaml",
-    ]
-    manifest.write_text(helm("template", "springtide", CHART, *flags).stdout)
-    grant(plane, manifest)
+    plane.create("/api/v1/namespaces", {"metadata": {"name": "volcano-system"}})
+    grant(plane, chart_permissions(tmp_path_factory.mktemp("chart")))
     cluster = NpuCluster(plane, nodes=4)
     for name in ("local", "disk"):
         provisioner = ["disk.example.com"] if name == "disk" else []

@@ -11,6 +11,8 @@ from tests.e2e.support.bulk import NODE_GRACE_S
 from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.intercepting_proxy import RequestMatcher, intercepting_proxy
 from tests.e2e.support.npu_cluster import GROUPS, PODS, POLICIES, NpuCluster, install_crd
+from tests.e2e.support.rbac import grant
+from tests.e2e.support.volcano_cluster import chart_permissions
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.polling import eventually
 
@@ -21,7 +23,7 @@ LEASE = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/springtide-g
 @pytest.fixture(scope="module")
 def plane(planes):
     flags = ["--feature-gates=GenericWorkload=true", "--runtime-config=api/beta=true"]
-    users = {"extender": 'extender-token,proxied,6,"system:masters"'}
+    users = {"extender": "extender-token,system:serviceaccount:kube-system:springtide-gang,6"}
     return planes(
         PlaneOptions(has_controllers=True, grace_s=NODE_GRACE_S, api_flags=flags, users=users)
     )
@@ -34,7 +36,9 @@ def proxy(plane):
 
 
 @pytest.fixture(scope="module")
-def shared_cluster(plane, proxy):
+def shared_cluster(plane, proxy, tmp_path_factory):
+    plane.create("/api/v1/namespaces", {"metadata": {"name": "volcano-system"}})
+    grant(plane, chart_permissions(tmp_path_factory.mktemp("chart")))
     install_crd(plane, "scheduling.x-k8s.io/v1alpha1", "PodGroup")
     with NpuCluster(plane).kubelets() as cluster:
         for name in "ab":

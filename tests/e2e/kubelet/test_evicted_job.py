@@ -10,6 +10,8 @@ from tests.e2e.support.kubelet.configuration import IMAGE, NODE
 from tests.e2e.support.kubelet.node import KUBELET_USER, node_programs, real_node
 from tests.e2e.support.npu_cluster import EXAMPLE
 from tests.e2e.support.objects import PODS
+from tests.e2e.support.rbac import grant
+from tests.e2e.support.volcano_cluster import USERS, chart_permissions
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
@@ -22,7 +24,9 @@ GPU = "nvidia.com/gpu"
 @pytest.fixture
 def node(planes):
     node_programs()
-    with real_node(planes(PlaneOptions(has_controllers=True, users=KUBELET_USER))) as running:
+    with real_node(
+        planes(PlaneOptions(has_controllers=True, users=KUBELET_USER | USERS))
+    ) as running:
         yield running
 
 
@@ -39,7 +43,8 @@ def start_scheduler(plane):
     plane.patch(f"/api/v1/nodes/{NODE}/status", {"status": gpus})
     for item in yaml.safe_load_all((EXAMPLE / "preempt.yaml").read_text()):
         plane.create("/apis/scheduling.k8s.io/v1/priorityclasses", item)
-    flags = [f"--kubeconfig={plane.kubeconfig('admin')}", f"--address=127.0.0.1:{free_port()}"]
+    grant(plane, chart_permissions(plane.layout.folder, "--set=gang.faultRetries=false"))
+    flags = [f"--kubeconfig={plane.kubeconfig('run')}", f"--address=127.0.0.1:{free_port()}"]
     plane.processes.start("gang", [sys.executable, "-m", "springtide", "gang", "run", *flags])
 
 

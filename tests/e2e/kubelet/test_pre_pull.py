@@ -20,6 +20,8 @@ from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.kubelet.configuration import NODE, work_image
 from tests.e2e.support.kubelet.node import KUBELET_USER, node_programs, real_node
 from tests.e2e.support.objects import PODS, a_pod
+from tests.e2e.support.rbac import grant
+from tests.e2e.support.volcano_cluster import USERS, chart_permissions
 from tests.support.harness.polling import consistently, eventually
 from tests.support.harness.ports import free_port
 
@@ -137,8 +139,14 @@ def wait_for_image(plane, name):
 
 def start_scheduler(plane, config):
     config.write_text("configurations: [{name: init-params, arguments: {steer-scale-in: true}}]")
+    grant(
+        plane,
+        chart_permissions(
+            plane.layout.folder, "--set=gang.faultRetries=false", "--set=gang.prePullLimit=2"
+        ),
+    )
     command = [sys.executable, "-m", "springtide", "gang", "run", "--pre-pull-limit=2"]
-    command += [f"--config={config}", f"--kubeconfig={plane.kubeconfig('admin')}"]
+    command += [f"--config={config}", f"--kubeconfig={plane.kubeconfig('run')}"]
     plane.processes.start("gang", [*command, f"--address=127.0.0.1:{free_port()}"])
 
 
@@ -146,7 +154,7 @@ def test_a_waiting_job_gets_its_image_and_marks_the_replicas_in_its_way(planes, 
     node_programs()
     (tmp_path / "train").write_bytes(bytes(DISK_BYTES // 20))
     images, image = {"train": image_blobs(tmp_path / "train")}, f"{REGISTRY}/train:1"
-    plane = planes(PlaneOptions(has_controllers=True, users=KUBELET_USER))
+    plane = planes(PlaneOptions(has_controllers=True, users=KUBELET_USER | USERS))
 
     def costs():
         pods = items(plane, PODS, "app")

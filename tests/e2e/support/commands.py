@@ -32,6 +32,7 @@ class PlaneOptions(msgspec.Struct, frozen=True, kw_only=True):
     the scheduler configuration. `grace_s` is the node monitor grace period. The `*_flags`
     override the defaults; `users` are added to the built-in ones.
     `mounts_tokens` gives pods their ServiceAccount's token, and rejects them until it exists.
+    Without `expects_denials`, a request that the policy of our accounts denies fails the test.
     """
 
     has_controllers: bool = False
@@ -43,6 +44,7 @@ class PlaneOptions(msgspec.Struct, frozen=True, kw_only=True):
     users: Mapping[str, str] = {}
     mounts_tokens: bool = False
     scheduler_flags: Sequence[str] = ()
+    expects_denials: bool = False
 
 
 class PlaneLayout(msgspec.Struct, frozen=True, kw_only=True):

@@ -5,6 +5,7 @@ directory, loopback ports and certificates, and never outlives this process.
 """
 
 import json
+import re
 import signal
 import ssl
 import threading
@@ -30,6 +31,10 @@ MISSING: Final = f"There is no control plane: run `make controlplane`, or name o
 START_S: Final = 90.0
 REQUEST_TIMEOUT_S: Final = 30.0
 ADMIN: Final = "system:masters"
+_DENIAL: Final = re.compile(
+    r'apiserver_validating_admission_policy_check_total{enforcement_action="deny",'
+    r'.*policy="springtide-(accounts|cleanup|extender)'
+)
 # All but the first two are subject to RBAC.
 USERS: Final = {
     "admin": f'admin-token,admin,1,"{ADMIN}"',
@@ -142,6 +147,17 @@ def control_plane(
         plane = ControlPlane(layout=layout, authority=authority, trust=trust, processes=processes)
         _start(plane, resolved)
         yield plane
+        if not resolved.expects_denials:
+            assert not _policy_denials(plane), f"see the logs in {folder}"
+
+
+def _policy_denials(plane: ControlPlane) -> list[str]:
+    """Return the counters of the requests that the admission policy of our accounts has denied."""
+    try:
+        text = plane.request("GET", "/metrics")
+    except OSError:
+        return []  # The test has stopped the API server.
+    return [line for line in text.splitlines() if _DENIAL.match(line)]
 
 
 def _start(plane: ControlPlane, options: PlaneOptions) -> None:

@@ -88,9 +88,9 @@ class HelmCluster:
             "token"
         ]
 
-    def start(self, *names, scheduler=SCHEDULER):
+    def start(self, *names, scheduler=SCHEDULER, executable=EXECUTABLE):
         """Create one pod of each Deployment, run its containers and wait for their probes."""
-        programs = {"springtide": [EXECUTABLE], "scheduler": scheduler}
+        programs = {"springtide": [executable], "scheduler": scheduler}
         counts = dict.fromkeys(COUNTS, 1)
         started = []
         for name in names:

@@ -57,12 +57,10 @@ class PeakBed:
 
     @contextmanager
     def rolled_back(self, folder, *, once):
-        """Take the steps of a rollback, whose wait ends `once` that holds. No scheduler runs yet."""
-        self._run(EXECUTABLE, "--preempt=false", "--reclaim=false")
-        eventually(once)
-        self.plane.stop("gang")
+        """Run the release before, which has caught up `once` that holds. No scheduler runs yet."""
         self._run(previous_release(folder).executable)
         try:
+            eventually(once)
             yield
         finally:
             self.plane.stop("gang")

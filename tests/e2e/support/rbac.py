@@ -1,4 +1,4 @@
-"""Applies the RBAC manifests of `deploy/` to test users named after the ServiceAccounts."""
+"""Applies the roles and admission policies of `deploy/` to test users named after the ServiceAccounts."""
 
 from pathlib import Path
 from typing import Final
@@ -12,14 +12,25 @@ ACCOUNT: Final = {
     EXTENDER: f"{EXTENDER}-token,system:serviceaccount:kube-system:springtide-extender,6"
 }
 """Pass as `PlaneOptions.users`."""
-MANIFEST: Final = Path(__file__).parents[3] / "deploy" / "extender" / "rbac.yaml"
+FOLDER: Final = Path(__file__).parents[3] / "deploy" / "extender"
 ROOT: Final = "/apis/rbac.authorization.k8s.io/v1"
-CLUSTER_SCOPED: Final = {"ClusterRole": "clusterroles", "ClusterRoleBinding": "clusterrolebindings"}
+ADMISSION: Final = "/apis/admissionregistration.k8s.io/v1"
+CLUSTER_SCOPED: Final = {
+    "ClusterRole": f"{ROOT}/clusterroles",
+    "ClusterRoleBinding": f"{ROOT}/clusterrolebindings",
+    "ValidatingAdmissionPolicy": f"{ADMISSION}/validatingadmissionpolicies",
+    "ValidatingAdmissionPolicyBinding": f"{ADMISSION}/validatingadmissionpolicybindings",
+}
 NAMESPACED: Final = {"Role": "roles", "RoleBinding": "rolebindings"}
 
 
-def grant(plane: ControlPlane, manifest: Path = MANIFEST) -> None:
-    """Apply a manifest's roles and bindings, by default the extender's."""
+def grant(plane: ControlPlane, *manifests: Path) -> None:
+    """Apply the manifests' roles, policies and bindings, by default the extender's."""
+    for manifest in manifests or (FOLDER / "policy.yaml", FOLDER / "rbac.yaml"):
+        _apply(plane, manifest)
+
+
+def _apply(plane: ControlPlane, manifest: Path) -> None:
     namespaces = "/api/v1/namespaces"
     eventually(
         lambda: {item["metadata"]["name"] for item in plane.request("GET", namespaces)["items"]},
@@ -32,7 +43,7 @@ def grant(plane: ControlPlane, manifest: Path = MANIFEST) -> None:
         assert isinstance(metadata, dict)
         namespace = metadata.get("namespace", "")
         if kind in CLUSTER_SCOPED:
-            plane.create(f"{ROOT}/{CLUSTER_SCOPED[kind]}", body)
+            plane.create(CLUSTER_SCOPED[kind], body)
         elif kind in NAMESPACED:
             plane.create(f"{ROOT}/namespaces/{namespace}/{NAMESPACED[kind]}", body)
         else:

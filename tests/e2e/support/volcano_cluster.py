@@ -76,7 +76,7 @@ class VolcanoCluster(NpuCluster):
     def start_programs(self):
         plane = self.plane
         plane.create("/api/v1/namespaces", {"metadata": {"name": "volcano-system"}})
-        grant(plane, self._permissions())
+        grant(plane, *self._permissions())
         start_volcano_controllers(plane, self.scheduler_name)
         if self.mode == "volcano":
             self.start_sidecar()
@@ -191,13 +191,15 @@ class VolcanoCluster(NpuCluster):
 
     def _permissions(self):
         if self.mode == "volcano":
-            return CONFIG.with_name("volcano-rbac.yaml")
-        return chart_permissions(self.folder)
+            return map(CONFIG.with_name, ("volcano-rbac.yaml", "volcano-policy.yaml"))
+        return [chart_permissions(self.folder)]
 
 
 def chart_permissions(folder, *settings):
+    """Write the gang scheduler's roles and admission policies, and return the file."""
     values = "--set=image.repository=x,gang.enabled=true,gang.enqueue=true,gang.faultRetries=true"
-    options = "--namespace=kube-system", "--show-only=templates/gang/rbac.yaml", values
+    files = "policy.yaml", "gang/suspensions.yaml", "gang/rbac.yaml"
+    options = "--namespace=kube-system", *(f"-s=templates/{name}" for name in files), values
     path = folder / "rbac.yaml"
     path.write_text(helm("template", "springtide", CHART, *options, *settings).stdout)
     return path

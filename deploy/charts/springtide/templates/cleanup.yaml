@@ -39,6 +39,10 @@ hook fails, which is not so for pre-delete. A failed post-rollback hook would bl
 {{- $early := merge (dict "helm.sh/hook-weight" "-1") $hook }}
 {{- $global := dict "name" "springtide-cleanup" "annotations" $early }}
 {{- $local := merge (dict "namespace" $namespace) $global }}
+{{- /* The release's policy is gone by then. This one comes before the permissions. */}}
+{{- $policy := dict "name" "springtide-cleanup" "annotations" (merge (dict "helm.sh/hook-weight" "-2") $hook) }}
+{{ include "springtide.policy" (list . $policy (dict "cleanup" (dict "account" "springtide-cleanup"))) }}
+---
 apiVersion: v1
 kind: ServiceAccount
 metadata: {{ toJson $local }}

@@ -99,9 +99,11 @@ class Resumptions:
     async def _resume(self, terms: EvictionTerms) -> None:
         """Give up the field, so that a user's own apply of `suspend` stays and meets no conflict."""
         context = self._context
-        with suppress(NotFoundError):
+        # A user may remove the label at any moment, to keep the job suspended. The write then
+        # conflicts, as after any other change, and that change starts the next cycle.
+        with suppress(ConflictError, NotFoundError):
             if target := await self._read_marked(terms):
-                await context.cluster.apply(replace(target, version=""), {}, manager=FIELD_MANAGER)
+                await context.cluster.apply(target, {}, manager=FIELD_MANAGER)
                 context.log("resumed", job=terms.key.label)
             # A user who copies the manifest of a suspended job owns its label, and its `suspend`.
             if target := await self._read_marked(terms):

@@ -41,11 +41,13 @@ def pull_pod(source: Mapping[str, Any], node: str, scheduler_name: str) -> dict[
         "metadata": {
             "name": _PREFIX + hashlib.sha256(f"{scheduler_name}/{node}".encode()).hexdigest()[:16],
             "labels": {PULL_LABEL: scheduler_name, "sidecar.istio.io/inject": "false"},
+            "annotations": {"linkerd.io/inject": "disabled"},
             "ownerReferences": [owner],
         },
         "spec": {
             **{field: spec[field] for field in inherited if spec.get(field)},
             "nodeName": node,
+            "os": {"name": "linux"},
             "restartPolicy": "Never",
             "activeDeadlineSeconds": PULL_S_MAX,
             "terminationGracePeriodSeconds": 0,
@@ -82,7 +84,8 @@ def _container(index: int, image: str, *, is_local: bool) -> dict[str, Any]:
         "name": f"image-{index}",
         "image": image,
         "imagePullPolicy": "Never" if is_local else "IfNotPresent",
-        "command": ["/springtide-pre-pull-does-not-exist"],
+        # No image can have a file in /proc. The chart's admission policy allows only this command.
+        "command": ["/proc/springtide-pre-pull"],
         # CUDA images ask for every GPU of the node.
         "env": [{"name": "NVIDIA_VISIBLE_DEVICES", "value": "void"}],
         # Requests would keep a pod that needs the whole node from starting.

@@ -1,4 +1,4 @@
-"""A service account with the permissions that the chart gives to the autoscaler."""
+"""A service account with the permissions and the admission policy that the chart gives to the autoscaler."""
 
 import re
 import subprocess
@@ -33,13 +33,14 @@ def create_account(plane, name, values):
         pytest.skip("There is no helm: run `make kubectl`.")
     rendered = helm(
         *("template", CHART, f"--namespace={NAMESPACE}", "--set=image.repository=example.com/app"),
-        "--show-only=templates/autoscaler/*",
+        *("--show-only=templates/autoscaler/*", "--show-only=templates/policy.yaml"),
         *(f"--set=autoscaler.{value}" for value in ("enabled=true", *values)),
     )
     # The server's Lease and status keep their names.
+    text = rendered.stdout.replace("springtide-accounts", f"springtide-accounts-{name}")
     lines = (
-        line if "leases" in line else re.sub("springtide-autoscaler(?!-status)", name, line)
-        for line in rendered.stdout.splitlines()
+        line if "lease" in line.lower() else re.sub("springtide-autoscaler(?!-status)", name, line)
+        for line in text.splitlines()
     )
     objects = list(yaml.safe_load_all("\n".join(lines)))
     (deployment,) = (item for item in objects if item["kind"] == "Deployment")

@@ -8,7 +8,7 @@ import os
 import shutil
 import signal
 import subprocess
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 from functools import partial
@@ -17,7 +17,6 @@ from pathlib import Path
 import pytest
 import yaml
 
-from springtide.base.annotations import UNTRACKED_LABEL
 from tests.e2e.support.autoscaler.addons import addon, start_kwok
 from tests.e2e.support.autoscaler.cluster_autoscaler import register_nodes_like_a_kubelet
 from tests.e2e.support.commands import Object, PlaneOptions
@@ -104,26 +103,22 @@ class Bed(FullStack):
     def upgrade(self) -> None:
         """Replace all servers at once, with the guide's command."""
         values = ("--reset-then-reuse-values", "--set=image.tag=upgraded")
-        self._replace(CURRENT, SERVERS, "upgrade", "springtide", CHART, *values)
+        self._replace(CURRENT, "upgrade", "springtide", CHART, *values)
 
     def roll_back(self) -> None:
-        """Return to the first revision, with the guide's steps."""
-        values = "--set=gang.preempt=false,gang.reclaim=false,gang.moveReplicas=false"
-        self._replace(CURRENT, ["gang"], "upgrade", "springtide", CHART, "--reuse-values", values)
-        eventually(lambda: not self.kubectl("get", "pods", "-A", "-l", UNTRACKED_LABEL, "-o=name"))
-        self._replace(self._first, SERVERS, "rollback", "springtide", "1")
+        self._replace(self._first, "rollback", "springtide", "1")
 
-    def _replace(self, release: Checkout, servers: Sequence[str], *helm_arguments: object) -> None:
+    def _replace(self, release: Checkout, *helm_arguments: object) -> None:
         self._release = release
         with ThreadPoolExecutor() as pool:
-            list(pool.map(partial(self.kill, sig=signal.SIGTERM), servers))
-            old = {self._pod(server)["metadata"]["name"] for server in servers}
+            list(pool.map(partial(self.kill, sig=signal.SIGTERM), SERVERS))
+            old = {self._pod(server)["metadata"]["name"] for server in SERVERS}
             self.cluster.helm(*helm_arguments)
             eventually(
                 lambda: self.cluster.get(f"{self.cluster.core}/pods")["items"],
                 lambda pods: old.isdisjoint(pod["metadata"]["name"] for pod in pods),
             )
-            list(pool.map(self.start, servers))
+            list(pool.map(self.start, SERVERS))
 
     def write(self, name: str, document: Object) -> str:
         path = self.folder / f"{name}.json"

@@ -1,6 +1,5 @@
 {{- with (include "springtide.components" . | fromYaml).autoscaler }}
 {{- $isCompanion := has .cloudProvider (list "karpenter" "placeholder") }}
-{{- $status := get .flags "status-config-map-name" | default ($isCompanion | ternary "springtide-autoscaler-status" "cluster-autoscaler-status") }}
 {{ include "springtide.clusterRole" . }}
   {{- include "springtide.watchRules" $ }}
   {{- range $group, $resources := $.Files.Get "files/queues.json" | fromJson }}
@@ -77,10 +76,16 @@
 {{ include "springtide.role" (list . "") }}
   {{- include "springtide.leaseRules" .name | nindent 2 }}
   - {apiGroups: [""], resources: [configmaps], verbs: [create]}
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ quote $status }}], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [{{ include "springtide.autoscalerStatus" . | quote }}], verbs: [get, patch]}
   {{- if eq .cloudProvider "placeholder" }}
   # For the placeholders that releases up to 0.5.0 have created here.
   - {apiGroups: [""], resources: [pods], verbs: [delete]}
   - {apiGroups: [""], resources: [events], verbs: [list]}
   {{- end }}
+{{- end }}
+
+{{/* The name of the status ConfigMap. Takes the autoscaler. */}}
+{{- define "springtide.autoscalerStatus" -}}
+{{- $isCompanion := has .cloudProvider (list "karpenter" "placeholder") }}
+{{- get .flags "status-config-map-name" | default ($isCompanion | ternary "springtide-autoscaler-status" "cluster-autoscaler-status") }}
 {{- end }}
