@@ -271,6 +271,9 @@ class DeviceScheduler:
             return []
         if not pod_class.device_requests:
             return list(victims)
+        if hint := active_hint(pod, now_s):
+            # The pod waits for its planned node, so victims elsewhere would be evicted in vain.
+            victims = {node: uids for node, uids in victims.items() if node == hint.node}
         return self.preemption.review(pod, victims, now_s=now_s)
 
     def prioritize(self, pod: Pod, names: Sequence[str], *, most: int) -> dict[str, int]:

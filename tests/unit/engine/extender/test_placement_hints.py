@@ -58,3 +58,12 @@ def test_an_unusable_hint_is_ignored(hint):
     cluster = cluster_of()
 
     assert cluster.filter(create(cluster, **hint)).node == "first"
+
+
+def test_kube_scheduler_preempts_on_no_other_node_until_the_hint_expires():
+    cluster = cluster_of()
+    web, victims = create(cluster, node="planned"), {"first": ["low"], "planned": ["other"]}
+
+    assert cluster.scheduler.preempt(web, victims, now_s=cluster.now_s) == ["planned"]
+    cluster.wait(61)
+    assert cluster.scheduler.preempt(web, victims, now_s=cluster.now_s) == ["first", "planned"]
