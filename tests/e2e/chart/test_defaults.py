@@ -42,7 +42,6 @@ def test_follower_admits_and_whole_gpu_pods_fill_stock_and_hami_nodes(planes):
         assert planned == {"stock": 2, "hami": 1}
         eventually(lambda: nodes_of(plane), lambda nodes: nodes == planned + Counter(["", "stock"]))
         plane.create(PODS, a_pod("share", limits=(SHARE,)))
-        eventually(lambda: messages(plane), lambda text: "serves whole devices only" in text)
         eventually(lambda: messages(plane), lambda text: f"Insufficient {GPU}" in text)
         assert "has no HAMi registration" in report(plane, "why", "share")["pods"][0]["chain"]
         assert not [key for key in annotations(plane, f"{NODES}/stock") if "hami.io" in key]

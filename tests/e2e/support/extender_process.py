@@ -12,6 +12,7 @@ from tests.e2e.support.bulk import metrics
 from tests.e2e.support.commands import Object
 from tests.e2e.support.controlplane import ControlPlane
 from tests.e2e.support.objects import a_pod
+from tests.e2e.support.rbac import extender_kubeconfig
 from tests.support.harness.polling import eventually
 
 EXECUTABLE: Final = str(Path(sys.executable).with_name("springtide"))
@@ -43,7 +44,7 @@ def extender(
     arguments = [
         f"--http_bind=127.0.0.1:{port}",
         "--metrics-bind-address=",
-        f"--kubeconfig={plane.kubeconfig('admin')}",
+        f"--kubeconfig={extender_kubeconfig(plane)}",
         "--scheduler-name=default-scheduler",
         *options,
     ]

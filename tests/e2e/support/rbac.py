@@ -5,9 +5,11 @@ from typing import Final
 
 from springtide.wire import yaml
 from tests.e2e.support.controlplane import ControlPlane
+from tests.support.fakes.list_server import kubeconfig
 from tests.support.harness.polling import eventually
 
 EXTENDER: Final = "extender"
+_NAME: Final = "springtide-extender"
 ACCOUNT: Final = {
     EXTENDER: f"{EXTENDER}-token,system:serviceaccount:kube-system:springtide-extender,6"
 }
@@ -28,6 +30,20 @@ def grant(plane: ControlPlane, *manifests: Path) -> None:
     """Apply the manifests' roles, policies and bindings, by default the extender's."""
     for manifest in manifests or (FOLDER / "policy.yaml", FOLDER / "rbac.yaml"):
         _apply(plane, manifest)
+
+
+def extender_kubeconfig(plane: ControlPlane) -> str:
+    """Return a kubeconfig of the extender's account, which gets its roles and policy if it is new."""
+    accounts = "/api/v1/namespaces/kube-system/serviceaccounts"
+    if not plane.request("GET", f"{accounts}?fieldSelector=metadata.name={_NAME}")["items"]:
+        grant(plane)
+    token = plane.create(f"{accounts}/{_NAME}/token", {"spec": {}})["status"]["token"]
+    return kubeconfig(
+        plane.layout.file(f"{_NAME}.json"),
+        plane.url,
+        user={"token": token},
+        cluster={"certificate-authority": str(plane.layout.file("ca.pem"))},
+    )
 
 
 def _apply(plane: ControlPlane, manifest: Path) -> None:
