@@ -31,7 +31,9 @@ def test_the_webhook_works_with_an_issued_certificate(planes):
         start("controller", [f"{FOLDER}/controller", *common, *controller_flags])
         start("cainjector", [f"{FOLDER}/cainjector", *common], environ={"KUBECONFIG": kubeconfig})
 
-        values = "--set=image.repository=springtide,extender.enabled=true,certificates.mode=certManager"
+        values = (
+            "--set=image.repository=springtide,extender.enabled=true,certificates.mode=certManager"
+        )
         cluster.helm("install", "springtide", CHART, values)
         hook = f"{WEBHOOKS}/{EXTENDER}"
         eventually(lambda: cluster.get(hook)["webhooks"][0]["clientConfig"].get("caBundle"), bool)
