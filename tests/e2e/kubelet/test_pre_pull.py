@@ -188,7 +188,7 @@ def test_a_pull_that_would_fill_the_disk_is_not_made(planes, tmp_path):
     data = random.Random(0).randbytes(DISK_BYTES * 3 // 10) + bytes(DISK_BYTES // 2)
     (tmp_path / "large").write_bytes(data)
     images, image = {"large": image_blobs(tmp_path / "large")}, f"{REGISTRY}/large:1"
-    plane = planes(PlaneOptions(has_controllers=True, users=KUBELET_USER))
+    plane = planes(PlaneOptions(has_controllers=True, users=KUBELET_USER | USERS))
 
     def skipped():
         events = items(plane, EVENTS)
