@@ -61,10 +61,17 @@ spec:
         'extender PodGroup': r'^(status\.[^/]*)$',
         'extender ResourceClaim': r'^(metadata\.finalizers\.resource\.kubernetes\.io/delete-protection|status\.allocation|status\.devices|status\.reservedFor)$',
         }[?variables.account + ' ' + variables.kind].orValue('^$')
+    # Before 1.30.5, and in 1.31.0, kube-scheduler gives a victim the status of its pending preemptor.
+    - name: isOverwrittenVictim
+      expression: >-
+        variables.account == 'extender' && variables.kind == 'Pod' &&
+        variables.after.status.?phase.orValue('') == 'Pending' && !('podIP' in variables.after.status) && !('podIPs' in variables.after.status) &&
+        variables.after.status.?conditions.orValue([]).exists(item, item.type == 'DisruptionTarget')
     # The three exceptions are compared in parts, above.
     - name: denied
       expression: >-
         variables.changed.filter(path, !(path in ['spec.runPolicy', 'spec.taints', 'status.conditions']) && !path.matches(variables.allowed))
+        .filter(path, !(path.startsWith('status.') && variables.isOverwrittenVictim))
     - name: containers
       expression: variables.after.spec.containers + variables.after.spec.?initContainers.orValue([])
   validations:

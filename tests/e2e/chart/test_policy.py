@@ -105,7 +105,14 @@ def placeholder(container=None, **spec):
 
 PRIVILEGED = {"securityContext": {"privileged": True}}
 HOST_PATH = [{"name": "root", "hostPath": {"path": "/"}}]
+PREEMPTED = {
+    "phase": "Pending",
+    "startTime": None,
+    "conditions": [{"type": "DisruptionTarget", "status": "True"}],
+}
+"""The status that an early kube-scheduler 1.30 gives its victim."""
 HARMFUL = {
+    "a victim's address": ("PATCH", f"{SUCCESSOR}/status", {"status": PREEMPTED | {"podIP": "192.0.2.9"}}),
     "a privileged pod's image": ("PATCH", AGENT, {"spec": {"containers": [IMAGE["containers"][0] | PRIVILEGED]}}),
     "a pod's address": ("PATCH", f"{AGENT}/status", {"status": {"podIP": "192.0.2.9", "podIPs": [{"ip": "192.0.2.9"}]}}),
     "a pod's labels": ("PATCH", AGENT, labels(app="dns")),
@@ -167,6 +174,7 @@ NEEDED = [
     ("extender", "PATCH", f"{NODES}/real", annotations("hami.io/mutex.lock")),
     ("extender", "PATCH", f"{VOLUMES}/free", RESERVATION),
     ("extender", "POST", LEASES, named("hami-scheduler")),
+    ("extender", "PATCH", f"{SUCCESSOR}/status", {"status": PREEMPTED}),
     ("extender", "DELETE", REPLICA, None),
     ("gang", "POST", f"{REPLICA}/binding", binding(annotations={"hccl/rankIndex": "0"})),
     ("gang", "PATCH", SUCCESSOR, labels(**{"pod-template-hash": "new"})),
@@ -265,6 +273,8 @@ def add_objects(plane):
     plane.create(
         f"{TEAM}/pods", plain_pod("successor", successor()["metadata"] | {"name": "successor"})
     )
+    running = {"phase": "Running", "startTime": "2026-01-01T00:00:00Z"}
+    plane.patch(f"{SUCCESSOR}/status", {"status": running})
     plane.create(NODES, named("real"))
     plane.patch(f"{NODES}/real", {"spec": {"taints": None}})
     plane.create(LEASES, named("kube-scheduler"))

@@ -73,10 +73,21 @@ spec:
         {{- end }}
         {{- end }}
         }[?variables.account + ' ' + variables.kind].orValue('^$')
+    {{- if $accounts.extender }}
+    # Before 1.30.5, and in 1.31.0, kube-scheduler gives a victim the status of its pending preemptor.
+    - name: isOverwrittenVictim
+      expression: >-
+        variables.account == 'extender' && variables.kind == 'Pod' &&
+        variables.after.status.?phase.orValue('') == 'Pending' && !('podIP' in variables.after.status) && !('podIPs' in variables.after.status) &&
+        variables.after.status.?conditions.orValue([]).exists(item, item.type == 'DisruptionTarget')
+    {{- end }}
     # The three exceptions are compared in parts, above.
     - name: denied
       expression: >-
         variables.changed.filter(path, !(path in ['spec.runPolicy', 'spec.taints', 'status.conditions']) && !path.matches(variables.allowed))
+        {{- if $accounts.extender }}
+        .filter(path, !(path.startsWith('status.') && variables.isOverwrittenVictim))
+        {{- end }}
         {{- if eq (toString ($accounts.autoscaler).cloudProvider) "kwok" }}
         .filter(path, variables.account != 'autoscaler' || !(
         variables.kind == 'Pod' && path.matches({{ include "springtide.anyOf" $fields.kwok.Pod }}) ||
