@@ -208,11 +208,14 @@ class Api:
         """Return why the request is denied, or an empty string."""
         name = account if account in AUTOSCALERS else f"springtide-{account}"
         headers = {"Impersonate-User": f"system:serviceaccount:kube-system:{name}"}
+        query = {"dryRun": "All"} if is_dry_run else {}
         if method == "PATCH":
             headers["Content-Type"] = "application/merge-patch+json"
+        if method == "APPLY":
+            method, headers["Content-Type"] = "PATCH", "application/apply-patch+yaml"
+            query["fieldManager"] = "springtide-gang"
         if method == "PUT":
             body["metadata"] = self.plane.request("GET", path)["metadata"]
-        query = {"dryRun": "All"} if is_dry_run else {}
         response = self._client.request(method, path, json=body, headers=headers, params=query)
         assert response.is_success or response.status_code == 403, response.text
         return "" if response.is_success else response.json()["message"]
@@ -395,8 +398,9 @@ def test_a_users_suspension_is_refused_only_while_ours_would_undo_it(api, path, 
         assert "Try again in a minute" in json.load(refused.value)["message"]
     plane.patch(f"{job}/status", {"status": {"phase": "Suspended"}})
     plane.patch(job, {"metadata": {"finalizers": ["example.com/operator"]}})
-    server_side("gitops", spec={"other": 1})
-    server_side("springtide-gang")
+    server_side("gitops", metadata={"name": "victim", "labels": {}}, spec={"other": 1})
+    assert api.refusal("cleanup", "APPLY", job, base) == ""
+    assert api.refusal("gang", "APPLY", job, base, is_dry_run=False) == ""
     assert "suspend" not in str(plane.request("GET", job)["spec"])
     plane.patch(job, {"spec": spec})
     plane.patch(job, {"spec": spec})

@@ -160,18 +160,24 @@ spec:
   validationActions: [Deny]
 {{- end }}
 
+{{/*
+CEL for a field before and after the request. Takes its path, and the value for a field that is missing or null.
+A server-side apply that removes a custom resource's last label leaves null.
+*/}}
+{{- define "springtide.bothValues" -}}
+[variables.before, variables.after].map(side, side.?{{ first . | replace "." ".?" }}.orValue(null)).map(value, value == null ? dyn({{ last . }}) : dyn(value))
+{{- end }}
+
 {{/* CEL for the paths of the keys that differ in a map. Takes the map's path. */}}
 {{- define "springtide.changedKeys" -}}
-{{- $field := print ".?" (replace "." ".?" .) ".orValue({})" -}}
-[[variables.before{{ $field }}, variables.after{{ $field }}]].map(maps,
+[{{ include "springtide.bothValues" (list . "{}") }}].map(maps,
 {{- " " }}maps[0].filter(key, maps[0][?key] != maps[1][?key]) + maps[1].filter(key, !(key in maps[0])))[0]
 {{- "" }}.map(key, '{{ . }}.' + string(key))
 {{- end }}
 
 {{/* CEL for the paths of the items that differ in a list. Takes the list's path, and CEL for the name of an `item`. */}}
 {{- define "springtide.changedItems" -}}
-{{- $field := print ".?" (first . | replace "." ".?") ".orValue([])" -}}
-[[variables.before{{ $field }}, variables.after{{ $field }}]].map(lists,
+[{{ include "springtide.bothValues" (list (first .) "[]") }}].map(lists,
 {{- " " }}lists[0].filter(item, !(item in lists[1])) + lists[1].filter(item, !(item in lists[0])))[0]
 {{- "" }}.map(item, '{{ first . }}.' + string({{ last . }}))
 {{- end }}
