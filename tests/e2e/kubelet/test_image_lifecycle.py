@@ -31,7 +31,10 @@ WAIT_S = 120
 
 def companion(cluster):
     """Return its values. A node has one card, which takes one of the pods."""
-    documents = node_groups(node_group("gpu", POOL)), device_profile("gpu")
+    group = node_group("gpu", POOL)
+    # As a cloud's template does. Without it, an earlier release withdraws its request in an upgrade.
+    group["template"]["capacity"]["nvidia.com/gpu"] = "1"
+    documents = node_groups(group), device_profile("gpu")
     path = cluster.plane.layout.file("groups.yaml")
     path.write_text("\n---\n".join(map(json.dumps, documents)))
     return (
