@@ -48,6 +48,8 @@ spec:
         {{ toJson $users }}[request.userInfo.username]
     - name: kind
       expression: request.kind.kind
+    - name: writer
+      expression: variables.account + ' ' + request.kind.kind
     - name: action
       expression: request.operation + ' ' + request.kind.kind
     - name: before
@@ -64,15 +66,6 @@ spec:
         {{ include "springtide.changedItems" (list "metadata.ownerReferences" "item.kind") }} +
         {{ include "springtide.changedItems" (list "spec.taints" "item.key + ':' + item.effect") }} +
         {{ include "springtide.changedItems" (list "status.conditions" "item.type") }}
-    - name: allowed
-      expression: >-
-        {
-        {{- range $key, $_ := $accounts }}
-        {{- range $kind, $paths := get $fields $key | default dict }}
-        '{{ $key }} {{ $kind }}': {{ include "springtide.anyOf" $paths }},
-        {{- end }}
-        {{- end }}
-        }[?variables.account + ' ' + variables.kind].orValue('^$')
     {{- if $accounts.extender }}
     # Before 1.30.5, and in 1.31.0, kube-scheduler gives a victim the status of its pending preemptor.
     - name: isOverwrittenVictim
@@ -81,10 +74,15 @@ spec:
         variables.after.status.?phase.orValue('') == 'Pending' && !('podIP' in variables.after.status) && !('podIPs' in variables.after.status) &&
         variables.after.status.?conditions.orValue([]).exists(item, item.type == 'DisruptionTarget')
     {{- end }}
-    # The three exceptions are compared in parts, above.
+    # The three exceptions are compared in parts, above. A literal pattern is compiled only once.
     - name: denied
       expression: >-
-        variables.changed.filter(path, !(path in ['spec.runPolicy', 'spec.taints', 'status.conditions']) && !path.matches(variables.allowed))
+        variables.changed.filter(path, !(path in ['spec.runPolicy', 'spec.taints', 'status.conditions']))
+        {{- range $key, $_ := $accounts }}
+        {{- range $kind, $paths := get $fields $key | default dict }}
+        .filter(path, !(variables.writer == '{{ $key }} {{ $kind }}' && path.matches({{ include "springtide.anyOf" $paths }})))
+        {{- end }}
+        {{- end }}
         {{- if $accounts.extender }}
         .filter(path, !(path.startsWith('status.') && variables.isOverwrittenVictim))
         {{- end }}
@@ -126,7 +124,7 @@ spec:
       message: Springtide may create only its own ConfigMaps and Leases, and Volcano's default queues.
       expression: >-
         !(variables.action in ['CREATE ConfigMap', 'CREATE Lease', 'CREATE Queue']) ||
-        variables.account + ' ' + variables.kind + ' ' + variables.after.metadata.name in
+        variables.writer + ' ' + variables.after.metadata.name in
         {{ include "springtide.ownObjects" $accounts }}
     - reason: Forbidden
       message: Springtide may create only a claim for a pod's extended resources.
@@ -171,14 +169,14 @@ A server-side apply that removes a custom resource's last label leaves null.
 {{/* CEL for the paths of the keys that differ in a map. Takes the map's path. */}}
 {{- define "springtide.changedKeys" -}}
 [{{ include "springtide.bothValues" (list . "{}") }}].map(maps,
-{{- " " }}maps[0].filter(key, maps[0][?key] != maps[1][?key]) + maps[1].filter(key, !(key in maps[0])))[0]
+{{- " " }}maps[0] == maps[1] ? [] : maps[0].filter(key, maps[0][?key] != maps[1][?key]) + maps[1].filter(key, !(key in maps[0])))[0]
 {{- "" }}.map(key, '{{ . }}.' + string(key))
 {{- end }}
 
 {{/* CEL for the paths of the items that differ in a list. Takes the list's path, and CEL for the name of an `item`. */}}
 {{- define "springtide.changedItems" -}}
 [{{ include "springtide.bothValues" (list (first .) "[]") }}].map(lists,
-{{- " " }}lists[0].filter(item, !(item in lists[1])) + lists[1].filter(item, !(item in lists[0])))[0]
+{{- " " }}lists[0] == lists[1] ? [] : lists[0].filter(item, !(item in lists[1])) + lists[1].filter(item, !(item in lists[0])))[0]
 {{- "" }}.map(item, '{{ first . }}.' + string({{ last . }}))
 {{- end }}
 
