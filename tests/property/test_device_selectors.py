@@ -1,4 +1,6 @@
-"""The byte encodings of versions and quantities preserve their order."""
+"""Selectors compare versions and quantities by value."""
+
+from typing import NamedTuple
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -7,14 +9,13 @@ from springtide.base.quantity import NANO, Quantity
 from springtide.base.quantity import compare as compare_quantities
 from springtide.model.resource_slices import DeviceProperties
 from springtide.wire.cel import CelEvaluator
-from springtide.wire.cel.semver import SemanticVersion, parse
-from springtide.wire.cel.values import (
-    compare,
-    decode_number,
-    encode_number,
-    encode_quantity,
-    encode_semver,
-)
+from springtide.wire.cel.values import compare, encode_quantity, encode_version
+
+
+class SemanticVersion(NamedTuple):
+    numbers: tuple[int, int, int]
+    pre: tuple[int | str, ...]
+
 
 NUMBERS = st.integers(0, 2**64 - 1)
 NAMES = st.from_regex(r"[0-9A-Za-z-]{0,3}[A-Za-z-][0-9A-Za-z-]{0,3}", fullmatch=True)
@@ -52,36 +53,19 @@ def rank(version: SemanticVersion) -> tuple[object, ...]:
     return (version.numbers, not pre, pre)
 
 
-@given(VERSIONS)
-def test_version_text_round_trips(version: SemanticVersion) -> None:
-    again = parse(spell(version))
-
-    assert again == version
-
-
 @given(VERSIONS, NAMES)
 def test_a_build_part_changes_nothing(version: SemanticVersion, build: str) -> None:
-    built = parse(f"{spell(version)}+{build}")
+    built = encode_version(f"{spell(version)}+{build}")
 
-    assert built == version
+    assert built == encode_version(spell(version))
 
 
 @given(st.one_of(st.tuples(CLOSE, CLOSE), st.tuples(VERSIONS, VERSIONS)))
-def test_encoded_versions_preserve_order(
-    pair: tuple[SemanticVersion, SemanticVersion],
-) -> None:
-    left, right = map(encode_semver, pair)
+def test_versions_are_compared_by_precedence(pair: tuple[SemanticVersion, SemanticVersion]) -> None:
+    left, right = (encode_version(spell(version)) for version in pair)
 
-    assert (left < right) == (rank(pair[0]) < rank(pair[1]))
-    assert (left == right) == (pair[0] == pair[1])
-
-
-@given(st.integers(), st.integers())
-def test_encoded_numbers_preserve_order(left: int, right: int) -> None:
-    encoded = encode_number(left), encode_number(right)
-
-    assert (encoded[0] < encoded[1]) == (left < right)
-    assert tuple(map(decode_number, encoded)) == (left, right)
+    assert (compare(left, right) < 0) == (rank(pair[0]) < rank(pair[1]))
+    assert (compare(left, right) == 0) == (left == right) == (pair[0] == pair[1])
 
 
 @given(QUANTITIES, QUANTITIES)

@@ -32,9 +32,6 @@ class AstBuilder:
     def number(self, number: int) -> Node:
         return tree.Constant(next(self._ids), tree.integer(number))
 
-    def data(self, data: bytes) -> Node:
-        return tree.Constant(next(self._ids), tree.data(data))
-
     def empty_map(self) -> Node:
         """Return `{}`."""
         return tree.MapLiteral(id=next(self._ids))

@@ -19,7 +19,7 @@ _ACCESSES: Final = ("_[_]", "_[?_]", "_?._", "orValue", "value", "dyn")
 _NO_OVERLOAD: Final = "no such overload: {} of a version"
 
 
-def is_lookup(node: Node) -> bool:
+def _is_lookup(node: Node) -> bool:
     """Return whether the node is a pure lookup, and so cheap to evaluate twice."""
     return all(
         isinstance(part, tree.Constant | tree.Name | tree.Select | tree.MapLiteral)
@@ -45,7 +45,7 @@ class TypeGuards:
 
     def may_be_version(self, node: Node) -> bool:
         """Return whether the node is dynamically typed and cheap to inspect."""
-        return self._expression.kind(node) == DYNAMIC and is_lookup(node)
+        return self._expression.kind(node) == DYNAMIC and _is_lookup(node)
 
     def _condition(self, call: Call) -> Node | None:
         operands = tree.children(call)

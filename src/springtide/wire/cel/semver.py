@@ -4,9 +4,10 @@ Build metadata is validated and then dropped, because it does not affect compari
 """
 
 from functools import lru_cache
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
-import msgspec
+if TYPE_CHECKING:
+    from semver import Version
 
 NUMBER_MAX: Final = 2**64 - 1
 PARSE_CACHE_ENTRIES: Final = 4096
@@ -14,15 +15,8 @@ PARSE_CACHE_ENTRIES: Final = 4096
 _PARTS: Final = 3
 
 
-class SemanticVersion(msgspec.Struct, frozen=True):
-    """A version without build metadata; `pre` is empty for a release."""
-
-    numbers: tuple[int, int, int]
-    pre: tuple[int | str, ...] = ()
-
-
 @lru_cache(maxsize=PARSE_CACHE_ENTRIES)
-def parse(text: str, *, is_lenient: bool = False) -> SemanticVersion:
+def parse(text: str, *, is_lenient: bool = False) -> Version:
     """Parse a version, or raise ValueError.
 
     `is_lenient` allows a leading `v`, leading zeros and missing minor and patch numbers.
@@ -33,13 +27,13 @@ def parse(text: str, *, is_lenient: bool = False) -> SemanticVersion:
         version = Version.parse(_normalize(text) if is_lenient else text)
     except ValueError:
         raise ValueError(f'"{text}" is not a semantic version, such as 1.2.3') from None
-    numbers = (version.major, version.minor, version.patch)
     names = version.prerelease.split(".") if version.prerelease else []
-    pre = tuple(int(name) if name.isdigit() else name for name in names)
+    numbers = [version.major, version.minor, version.patch]
+    numbers += [int(name) for name in names if name.isdigit()]
     # Go holds each number in 64 bits.
-    if any(isinstance(part, int) and part > NUMBER_MAX for part in (*numbers, *pre)):
+    if max(numbers) > NUMBER_MAX:
         raise ValueError(f'the version "{text}" has a number that is out of range')
-    return SemanticVersion(numbers, pre)
+    return version.replace(build=None)
 
 
 def _normalize(text: str) -> str:

@@ -1,7 +1,6 @@
-"""Order-preserving encoding of quantities and versions as tagged bytes.
+"""Encodes quantities and versions as tagged bytes, since the CEL library takes no custom types.
 
-The library compares bytes much faster than it calls Python, and version 0.1.3 leaks about 100 bytes
-per call. Equal bytes are equal values, so the built-in `in` works too.
+Equal values have equal bytes, so the built-in `in` works on them.
 
 Versions omit build metadata. A whole quantity that Kubernetes does not treat as an integer
 (`1000m`) ends with `MARK`, which comparisons ignore. Tags are invalid UTF-8, so conversion to a
@@ -9,12 +8,15 @@ string fails.
 """
 
 from functools import lru_cache
-from typing import Final
+from typing import TYPE_CHECKING, Final
 
 from springtide.base import quantity as quantities
 from springtide.base.quantity import NANO, Quantity
 from springtide.model.resource_slices import VersionAttribute
 from springtide.wire.cel import semver
+
+if TYPE_CHECKING:
+    from semver import Version
 
 MARK: Final = b"~"
 CACHE_ENTRIES: Final = 4096
@@ -23,17 +25,6 @@ _QUANTITY: Final = b"\xffq"
 _VERSION: Final = b"\xffv"
 _TAG_LENGTH: Final = 2
 _NAMES: Final = {_QUANTITY: "kubernetes.Quantity", _VERSION: "kubernetes.Semver"}
-
-_NEGATIVE: Final = b"0"
-_POSITIVE: Final = b"1"
-_SIGN_LENGTH: Final = 1
-_LENGTH_DIGITS: Final = 5
-_COMPLEMENT: Final = bytes.maketrans(b"0123456789", b"9876543210")
-
-_PART_DIGITS: Final = 20
-_RELEASE: Final = b"2"
-# Sorts below every identifier character, so that `a` precedes `ab`.
-_END: Final = b" "
 
 CelValue = bool | int | str | bytes
 
@@ -57,37 +48,13 @@ def encode_string(text: str) -> str:
 @lru_cache(maxsize=CACHE_ENTRIES)
 def encode_quantity(value: Quantity) -> bytes:
     is_plain = value.nano % NANO or value.as_int64() is not None
-    return _QUANTITY + encode_number(value.nano) + (b"" if is_plain else MARK)
+    return _QUANTITY + str(value.nano).encode() + (b"" if is_plain else MARK)
 
 
 @lru_cache(maxsize=CACHE_ENTRIES)
 def encode_version(text: str, is_lenient: bool = False) -> bytes:  # noqa: FBT001, FBT002
     """Parse and encode a version, or raise ValueError."""
-    return _VERSION + encode_semver(semver.parse(text, is_lenient=is_lenient))
-
-
-def encode_number(number: int) -> bytes:
-    """Encode sign, digit count and digits; negative numbers are complemented."""
-    digits = str(abs(number)).encode()
-    encoded = str(len(digits)).zfill(_LENGTH_DIGITS).encode() + digits
-    return _POSITIVE + encoded if number >= 0 else _NEGATIVE + encoded.translate(_COMPLEMENT)
-
-
-def decode_number(encoded: bytes) -> int:
-    digits = bytes(encoded[_SIGN_LENGTH + _LENGTH_DIGITS :])
-    is_negative = encoded[:_SIGN_LENGTH] == _NEGATIVE
-    return -int(digits.translate(_COMPLEMENT)) if is_negative else int(digits)
-
-
-def encode_semver(version: semver.SemanticVersion) -> bytes:
-    """Encode a version so that a release sorts above its pre-releases."""
-    numbers = "".join(str(part).zfill(_PART_DIGITS) for part in version.numbers).encode()
-    return numbers + (b"".join(map(_identifier, version.pre)) or _RELEASE)
-
-
-def decode_version_part(encoded: bytes, index: int) -> int:
-    """Decode the major (0), minor (1) or patch (2) number."""
-    return int(encoded[index * _PART_DIGITS : (index + 1) * _PART_DIGITS])
+    return _VERSION + str(semver.parse(text, is_lenient=is_lenient)).encode()
 
 
 def quantity(text: str) -> bytes:
@@ -117,8 +84,10 @@ def compare(left: bytes, right: bytes) -> int:
     """Return -1, 0 or 1 for two quantities or two versions."""
     if _tag(left) != _tag(right) or _tag(left) not in _NAMES:
         raise _mismatch("compareTo", left, right)
-    first, second = left.rstrip(MARK), right.rstrip(MARK)
-    return (first > second) - (first < second)
+    if _tag(left) == _VERSION:
+        return _version(left).compare(_version(right))
+    difference = _nano(left) - _nano(right)
+    return (difference > 0) - (difference < 0)
 
 
 def is_greater(left: bytes, right: bytes) -> bool:
@@ -163,15 +132,15 @@ def as_float(value: bytes) -> float:
 
 
 def major(value: bytes) -> int:
-    return _version_part(value, 0)
+    return _version(value).major
 
 
 def minor(value: bytes) -> int:
-    return _version_part(value, 1)
+    return _version(value).minor
 
 
 def patch(value: bytes) -> int:
-    return _version_part(value, 2)
+    return _version(value).patch
 
 
 def _tag(value: bytes) -> bytes:
@@ -181,7 +150,7 @@ def _tag(value: bytes) -> bytes:
 def _nano(value: bytes) -> int:
     if _tag(value) != _QUANTITY:
         raise _mismatch("quantity function", value)
-    return decode_number(value[_TAG_LENGTH:].rstrip(MARK))
+    return int(value[_TAG_LENGTH:].rstrip(MARK))
 
 
 def _quantity(value: bytes | int) -> Quantity:
@@ -192,18 +161,12 @@ def _quantity(value: bytes | int) -> Quantity:
     return Quantity(nano=nano, scale=0 if is_plain else None)
 
 
-def _version_part(value: bytes, index: int) -> int:
+def _version(value: bytes) -> Version:
     if _tag(value) != _VERSION:
         raise _mismatch("version function", value)
-    return decode_version_part(value[_TAG_LENGTH:], index)
+    return semver.parse(value[_TAG_LENGTH:].decode())
 
 
 def _mismatch(function: str, *values: bytes) -> TypeError:
     names = ", ".join(_NAMES.get(_tag(value), "bytes") for value in values)
     return TypeError(f"no such overload: {function}({names})")
-
-
-def _identifier(identifier: int | str) -> bytes:
-    if isinstance(identifier, str):
-        return b"1" + identifier.encode() + _END
-    return b"0" + str(identifier).zfill(_PART_DIGITS).encode() + _END
