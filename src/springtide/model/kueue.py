@@ -16,6 +16,7 @@ FlavorResource = tuple[str, str]
 NEVER: Final = "Never"
 MULTIKUEUE: Final = "kueue.x-k8s.io/multikueue"
 PROVISIONING: Final = "kueue.x-k8s.io/provisioning-request"
+CAPACITY_BUFFER: Final = "kueue.x-k8s.io/capacity-buffer"
 
 
 class Quota(msgspec.Struct, frozen=True, kw_only=True):
@@ -28,6 +29,7 @@ class Cohort(msgspec.Struct, frozen=True, kw_only=True):
     parent: str = ""
     weight: float = 1
     quotas: Mapping[FlavorResource, Quota] = {}
+    unmodelled: str = ""
 
 
 class ResourceGroup(msgspec.Struct, frozen=True):
@@ -46,6 +48,7 @@ class ClusterQueue(msgspec.Struct, frozen=True, kw_only=True):
     - `checks`: the flavors to which each admission check applies; none stands for all
     - `reserved`, `pending`: from the status; `reserved` is None without one
     - `inactive`: Kueue's message if the queue's Active condition is false
+    - `unmodelled`: a field or annotation whose effect on admission is not predicted
     """
 
     name: str
@@ -69,6 +72,7 @@ class ClusterQueue(msgspec.Struct, frozen=True, kw_only=True):
     reserved: Mapping[FlavorResource, int] | None = None
     pending: int = 0
     inactive: str = ""
+    unmodelled: str = ""
 
     @property
     def flavors(self) -> tuple[str, ...]:
@@ -137,7 +141,9 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `message`: Kueue's reason for not admitting it
     - `pending_checks`: the admission checks that are not ready, with their messages
     - `is_elastic`: it replaces a Workload of its job that has another size
-    - `has_only_limits`: its templates have no claims, and no extended resource under `requests`
+    - `is_preempting`: Kueue has found its victims, and waits for them
+    - `has_default_class`: its priority is that of the WorkloadPriorityClass `default`
+    - `unmodelled`: a field or annotation whose effect on admission is not predicted
     - `reserved_at`, `admitted_at`: when it got its quota, and when it passed its checks too
     - `evicted_at`: when Kueue began to evict it
     - `preempted_for`: the UID of the Workload for which Kueue has preempted it
@@ -163,7 +169,9 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     are_pods_ready: bool = False
     pending_checks: tuple[tuple[str, str], ...] = ()
     is_elastic: bool = False
-    has_only_limits: bool = False
+    is_preempting: bool = False
+    has_default_class: bool = False
+    unmodelled: str = ""
     is_evicted: bool = False
     preempted_for: str = ""
     uid: str = ""
@@ -216,7 +224,7 @@ class KueueConfig(msgspec.Struct, frozen=True, kw_only=True):
 
     `frameworks` and `namespaces` are None for those of a default installation. `problem` says why
     no admission can be predicted. It `limits_recovery` if a job that has lost its pods is evicted
-    after a timeout. That is None without `waitForPodsReady`, which Kueue 0.19 turns on by itself.
+    after a timeout. It `gives_default_priority` if a job without a class gets the class `default`.
 
     `device_resources` has the resource that is charged for each DeviceClass, or '' if Kueue does not
     charge its devices by their number. It `maps_extended` if that also applies to a request for a
@@ -226,11 +234,13 @@ class KueueConfig(msgspec.Struct, frozen=True, kw_only=True):
     excluded_prefixes: tuple[str, ...] = ()
     transformations: Mapping[str, Transformation] = {}
     device_resources: Mapping[str, str] = {}
-    maps_extended: bool = False
+    accepts_claims: bool = True
+    maps_extended: bool = True
+    gives_default_priority: bool = True
     ignores_undeclared: bool = False
     has_fair_sharing: bool = False
     blocks_until_ready: bool = False
-    limits_recovery: bool | None = None
+    limits_recovery: bool = True
     requeues_by_creation: bool = False
     manages_unlabelled: bool = False
     frameworks: frozenset[str] | None = None

@@ -5,7 +5,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import Final
 
-from springtide.base.kueue_keys import POD_GROUP_LABEL
+from springtide.base.kueue_keys import pod_group
 from springtide.model.pod import Pod
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.ownership import implied_owners
@@ -37,7 +37,8 @@ def workload_name(pod: Pod) -> str:
         return f"{job[0]}/{pod.namespace}/{job[1]}"
     owner, labels = pod.owner, pod.labels
     if owner is None:
-        group = labels.get(POD_GROUP_LABEL) or next((link.name for link in pod.gang_links), "")
+        group = pod_group(labels, pod.annotations)
+        group = group or next((link.name for link in pod.gang_links), "")
         return f"PodGroup/{pod.namespace}/{group}" if group else f"Pod/{pod.key}"
     for label, kind in _PARENT_LABELS.items() if owner.kind in _CHILD_KINDS else ():
         if label in labels:

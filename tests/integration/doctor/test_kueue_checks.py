@@ -12,6 +12,7 @@ from tests.support.builders.workloads import read
 OURS = {"schedulerName": "springtide-gang"}
 RECLAIMS = {"preemption": {"reclaimWithinCohort": "Any"}}
 WAITS = {"waitForPodsReady": {"timeout": "30m"}}
+NO_WAIT = {"featureGates": {"DisableWaitForPodsReady": True}}
 IGNORE = {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}
 
 
@@ -75,6 +76,7 @@ def diagnose(
             "Job/default/train",
             "can end it when Kueue suspends it",
         ),
+        ({"inside": False}, "Deployment/default/w", "may evict Job/default/train"),
         ({"inside": False, "config": WAITS}, "Deployment/default/w", "may evict Job/default/train"),
         (
             {"inside": False, "conditions": ["PodsReady"]},
@@ -99,8 +101,12 @@ def test_a_trap_is_found(options, name, text):
         {"quotas": (1, 1), "chat": {"schedulerName": "default-scheduler"}},
         {"quotas": (1, 1), "serving": RECLAIMS | {"newField": 1}},
         {"train": {"podFailurePolicy": {"rules": [IGNORE, fail_job("In", 42)]}}},
-        {"inside": False, "quotas": (1, 1), "deployments": [controller(1, 1)]},
-        {"inside": False, "train": {"podFailurePolicy": {"rules": [IGNORE, fail_job("NotIn", 0)]}}},
+        {"inside": False, "config": NO_WAIT, "quotas": (1, 1), "deployments": [controller(1, 1)]},
+        {
+            "inside": False,
+            "config": NO_WAIT,
+            "train": {"podFailurePolicy": {"rules": [IGNORE, fail_job("NotIn", 0)]}},
+        },
         {
             "inside": False,
             "conditions": ["PodsReady"],

@@ -47,6 +47,11 @@ def real_outcome(assignments):
     return dict(outcome)
 
 
+def is_undecided(job, outcome):
+    """Return whether the product leaves a group's flavors open, since a hash orders its pod sets."""
+    return len(job.pod_sets) > 1 and set(outcome or ()) == {"unknown"}
+
+
 def read_recording():
     """Return the recorded cases by seed."""
     lines = gzip.decompress(RECORDING.read_bytes()).splitlines() if RECORDING.exists() else ()

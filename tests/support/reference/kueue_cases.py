@@ -247,7 +247,7 @@ class _Generator:
         return Job(name, queue, priority, [(count, spec)], minimum, [manifest])
 
     def pod_group(self, name, labels, pod_sets):
-        # Kueue orders the pod sets by their role, which is a hash unless the pods name it.
+        # The roles name the pod sets. Kueue orders those by a hash of their shape.
         roles = [
             (role, spec) for role, (n, spec) in zip("ab", pod_sets, strict=True) for _ in range(n)
         ]

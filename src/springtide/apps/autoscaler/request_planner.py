@@ -289,8 +289,12 @@ class RequestPlanner:
             return [pod for pod in gated if held_amounts(pod.spec) in sizes]
         workload = self._workload(item.request) if gated else None
         uids = set(workload.owner_uids if workload else ())
-        keys = kueue_keys.POD_GROUP_LABEL, kueue_keys.PREBUILT_LABEL
-        return [pod for pod in gated if pod.uid in uids or owner.name in map(pod.labels.get, keys)]
+        return [
+            pod
+            for pod in gated
+            if pod.uid in uids
+            or owner.name == kueue_keys.named_workload(pod.labels, pod.annotations)
+        ]
 
     def _drop_decided(self) -> None:
         self._pending = [item for item in self._pending if item.request.uid not in self.verdicts]

@@ -74,8 +74,9 @@ def _check_timeouts(
     assert decoded.kueue is not None
     config = decoded.kueue_config
     is_known = config is not None and not config.problem
-    limits_recovery = config.limits_recovery if config else None
-    if limits_recovery is None:
+    if config and is_known:
+        limits_recovery = config.limits_recovery
+    else:
         # Only a Kueue that waits for pods writes that condition.
         limits_recovery = any(item.are_pods_ready for item in decoded.kueue.workloads)
     if not (limits_recovery and services and training):

@@ -1,4 +1,4 @@
-"""Kueue's admission, as of Kueue 0.17.
+"""Kueue's admission, as of Kueue 0.21.
 
 `quota` is the tree of cohorts and ClusterQueues, `requests` what a pod set is charged, `domains` the
 room in a topology, and `preemption` the choice of victims. `flavors` combines them in the search for

@@ -1,12 +1,14 @@
 """The domains of one flavor's Topology, and Kueue's choice among them for a pod set.
 
-Kueue adds up requests per domain of the lowest level. If that level is the node, it also looks at
-taints and node selectors. It knows nothing of host ports, pod affinity or volumes.
+Kueue adds up its own Workloads' requests per domain of the lowest level. Other pods, taints and node
+selectors count per node. It knows nothing of host ports, pod affinity or volumes.
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from copy import deepcopy
 from functools import cache
+from itertools import permutations
 from typing import Final, NamedTuple
 
 import numpy as np
@@ -41,9 +43,16 @@ class Placement(NamedTuple):
             for leaf, count in self.counts.items():
                 column[leaf] += sign * min(count * amount, _AMOUNT_MAX)
 
+    def take_room(self, sign: int) -> None:
+        """Take its room, or with -1 give that back, in each flavor that has its nodes."""
+        self.add_to(self.domains.free, -sign)
+        for other, leaves in self.domains.overlaps.items():
+            counts = {leaves[leaf]: n for leaf, n in self.counts.items() if leaf in leaves}
+            Placement(other, self.pod_set, counts).add_to(other.free, -sign)
+
     def fits(self) -> bool:
         """Return whether its leaves have the room now."""
-        room = self.domains.pods_in(self.domains.free, self.pod_set.spec)
+        room = _pods_in(self.domains.free, self.pod_set.spec)
         return all(room[leaf] >= count for leaf, count in self.counts.items())
 
 
@@ -51,7 +60,8 @@ class Domains:
     """The ready nodes of a flavor, as a tree. The domains of each level are numbered by name.
 
     `bare` is what the nodes have beside their daemons, `empty` what they have beside all pods that
-    Kueue has not placed, and `free` what is left now.
+    Kueue has not placed, and `free` what is left now. `overlaps` has the other flavors with some of
+    its nodes, and their number for each such leaf.
     """
 
     def __init__(self, flavor: Flavor, levels: tuple[str, ...], nodes: Iterable[Node]) -> None:
@@ -65,10 +75,13 @@ class Domains:
             if is_member and is_usable and all(level in labels for level in levels):
                 members[tuple(labels[level] for level in levels)].append(node)
         self.paths = sorted(members)
-        self._nodes = [members[path] for path in self.paths]
-        self.leaf_of = {node.name: n for n, group in enumerate(self._nodes) for node in group}
-        self._is_by_node = levels[-1] == HOSTNAME_LABEL
-        self._key_levels = levels[-1:] if self._is_by_node else levels
+        self._nodes = [node for path in self.paths for node in members[path]]
+        self._rows = {node.name: row for row, node in enumerate(self._nodes)}
+        self.leaf_of = {node.name: n for n, path in enumerate(self.paths) for node in members[path]}
+        self._leaves = np.array(list(self.leaf_of.values()), np.int64)
+        self.is_by_node = levels[-1] == HOSTNAME_LABEL
+        self.overlaps: dict[Domains, dict[int, int]] = {}
+        self._key_levels = levels[-1:] if self.is_by_node else levels
         self._by_key = {path[-len(self._key_levels) :]: n for n, path in enumerate(self.paths)}
         # For each level, the domain of each leaf, and the domain above each domain.
         self.owners = [_numbered(path[: n + 1] for path in self.paths) for n in range(len(levels))]
@@ -76,19 +89,25 @@ class Domains:
         for upper, lower in zip(self.owners, self.owners[1:], strict=False):
             self._parents.append(upper[np.unique(lower, return_index=True)[1]])
         self.bare = self.copy({})
-        self._eligible_leaves = cache(self._accepting)
-        for leaf, group in enumerate(self._nodes):
-            for name, amount in (item for node in group for item in amount_list(node.allocatable)):
-                self.bare[name][leaf] += min(amount, _AMOUNT_MAX)
+        self._eligible_nodes = cache(self._accepting)
+        allocatable: Amounts = defaultdict(lambda: np.zeros(len(self._nodes), np.int64))
+        for row, node in enumerate(self._nodes):
+            for name, amount in amount_list(node.allocatable):
+                self.bare[name][self._leaves[row]] += min(amount, _AMOUNT_MAX)
+                allocatable[name][row] = min(amount, _AMOUNT_MAX)
         self.empty, self.free = self.copy(self.bare), self.copy(self.bare)
+        self._bare_nodes, self._empty_nodes = allocatable, deepcopy(allocatable)
 
     def copy(self, amounts: Mapping[str, Int64]) -> Amounts:
         columns = {name: column.copy() for name, column in amounts.items()}
         return defaultdict(lambda: np.zeros(len(self.paths), np.int64), columns)
 
-    def add_pod(self, leaf: int, amounts: Iterable[tuple[str, int]], *, is_daemon: bool) -> None:
+    def add_pod(self, node: str, amounts: Iterable[tuple[str, int]], *, is_daemon: bool) -> None:
         """Count a running pod that Kueue has not placed."""
+        leaf, row = self.leaf_of[node], self._rows[node]
         for name, amount in amounts:
+            for view in (self._empty_nodes, self._bare_nodes)[: 2 if is_daemon else 1]:
+                view[name][row] -= min(amount, _AMOUNT_MAX)
             for view in (self.free, self.empty, self.bare)[: 3 if is_daemon else 2]:
                 view[name][leaf] -= min(amount, _AMOUNT_MAX)
 
@@ -104,13 +123,6 @@ class Domains:
             for index, level in enumerate(self._key_levels)
         }
 
-    def pods_in(self, amounts: Amounts, spec: PodSpec) -> Int64:
-        """Return how many such pods the resources of each leaf are enough for."""
-        pods = np.full(len(self.paths), _PODS_MAX)
-        for name, amount in _requests(spec):
-            np.minimum(pods, amounts[name] // min(amount, 2 * _AMOUNT_MAX), out=pods)
-        return pods.clip(0)
-
     def most_pods(self, pod_set: PodSet, amounts: Amounts) -> int:
         """Return how many pods of a set there is room for, in whole slices of its best domain."""
         if (counts := self._count(pod_set.topology, self._room(amounts, pod_set.spec))) is None:
@@ -120,15 +132,15 @@ class Domains:
         return int(slices.max(initial=0) if required else slices.sum()) * counts.size
 
     def place(
-        self, workers: PodSet, leader: PodSet | None, amounts: Amounts
+        self, workers: PodSet, leader: PodSet | None, amounts: Amounts, *, is_bare: bool
     ) -> list[Placement] | None:
         """Return where Kueue puts a pod set, and the one pod that must share its domain."""
-        pods, need = self._room(amounts, workers.spec), workers.topology
+        pods, need = self._room(amounts, workers.spec, is_bare=is_bare), workers.topology
         seats: dict[int, int] = {}
         is_confined = need.required in self.levels
         owners = self.owners[self.levels.index(need.required)] if is_confined else 0 * pods
         if leader is not None:
-            pods, seats = self._beside_leader(workers, leader, amounts, owners)
+            pods, seats = self._beside_leader(workers, leader, amounts, owners, is_bare=is_bare)
         counts = self._count(need, pods)
         if counts is None or (chosen := self._choose(counts, need, workers.count)) is None:
             return None
@@ -137,11 +149,16 @@ class Domains:
             placements.append(Placement(self, leader, {seats[owners[min(chosen)]]: 1}))
         return placements
 
-    def _room(self, amounts: Amounts, spec: PodSpec) -> Int64:
-        return self.pods_in(amounts, spec) * self._eligible(spec)
-
-    def _eligible(self, spec: PodSpec) -> Bool:
-        return self._eligible_leaves(spec.tolerations, spec.node_selector, spec.required_node_terms)
+    def _room(self, amounts: Amounts, spec: PodSpec, *, is_bare: bool = False) -> Int64:
+        """Return how many such pods fit each leaf, and also the nodes in it that accept them."""
+        eligible = self._eligible_nodes(
+            spec.tolerations, spec.node_selector, spec.required_node_terms
+        )
+        pods = _pods_in(amounts, spec)
+        if len(self._nodes) == len(self.paths):
+            return pods * eligible
+        by_node = _pods_in(self._bare_nodes if is_bare else self._empty_nodes, spec) * eligible
+        return np.minimum(pods, np.bincount(self._leaves, by_node).astype(np.int64))
 
     def _accepting(
         self,
@@ -158,18 +175,18 @@ class Domains:
                 and (terms is None or any_term_matches(terms, node.labels, name=node.name))
             )
 
-        return np.array([not self._is_by_node or accepts(n[0]) for n in self._nodes], np.bool_)
+        return np.array([accepts(node) for node in self._nodes], np.bool_)
 
     def _beside_leader(
-        self, workers: PodSet, leader: PodSet, amounts: Amounts, owners: Int64
+        self, workers: PodSet, leader: PodSet, amounts: Amounts, owners: Int64, *, is_bare: bool
     ) -> tuple[Int64, dict[int, int]]:
         """Seat the leader in each domain where it displaces fewest workers; return their room."""
         rest = self.copy(amounts)
         for name, amount in _requests(leader.spec):
             rest[name] -= min(amount, _AMOUNT_MAX)
-        pods, beside = self._room(amounts, workers.spec), self._room(rest, workers.spec)
-        # Kueue looks for the leader's node among those that accept the workers.
-        able = np.flatnonzero(self.pods_in(amounts, leader.spec) * self._eligible(workers.spec))
+        pods = self._room(amounts, workers.spec, is_bare=is_bare)
+        beside = self._room(rest, workers.spec, is_bare=is_bare)
+        able = np.flatnonzero(self._room(amounts, leader.spec, is_bare=is_bare))
         seats: dict[int, int] = {}
         for leaf in able[np.lexsort((-beside[able], (pods - beside)[able]))].tolist():
             if seats.setdefault(int(owners[leaf]), leaf) == leaf:
@@ -215,23 +232,32 @@ class Domains:
         among = np.flatnonzero(slices >= wanted) if fills_gaps else np.zeros(0, np.int64)
         among = among if len(among) else np.flatnonzero(slices)
         # Down to the level of the slices, all the chosen domains share out the slices together.
+        ties = self._ancestor_room(counts, level, among)
         while True:
-            order = counts.order(level, among, fills_gaps=fills_gaps)
+            order = counts.order(level, among, ties, fills_gaps=fills_gaps)
             shares = _share(order, counts.slices[level], wanted, fills_gaps=fills_gaps)
             if level >= counts.depth:
                 break
-            level += 1
+            level, ties = level + 1, []
             among = np.flatnonzero(np.isin(self._parents[level], list(shares)))
         chosen = {domain: share * counts.size for domain, share in shares.items()}
         for lower in range(level + 1, len(self.levels)):
             step, above, chosen = counts.steps[lower], chosen, {}
             for domain, pods in above.items():
                 among = np.flatnonzero(self._parents[lower] == domain)
-                order = counts.order(lower, among, fills_gaps=fills_gaps)
+                order = counts.order(lower, among, [], fills_gaps=fills_gaps)
                 units = counts.pods[lower] // step
                 shares = _share(order, units, pods // step, fills_gaps=fills_gaps)
                 chosen |= {child: share * step for child, share in shares.items()}
         return chosen
+
+    def _ancestor_room(self, counts: _Counts, level: int, among: Int64) -> list[Int64]:
+        """Return the room above these domains, nearest first. Kueue keeps the larger parents whole."""
+        room = []
+        for lower in range(level, 0, -1):
+            among = self._parents[lower][among]
+            room += counts.slices[lower - 1][among], counts.pods[lower - 1][among]
+        return room
 
 
 class _Counts(NamedTuple):
@@ -246,9 +272,12 @@ class _Counts(NamedTuple):
     depth: int
     size: int
 
-    def order(self, level: int, among: Int64, *, fills_gaps: bool) -> list[int]:
+    def order(
+        self, level: int, among: Int64, ties: Sequence[Int64], *, fills_gaps: bool
+    ) -> list[int]:
+        """Return domains in Kueue's order. Among equals, the lowest of `ties` goes first."""
         slices = self.slices[level][among]
-        keys = self.pods[level][among], slices if fills_gaps else -slices
+        keys = *reversed(ties), self.pods[level][among], slices if fills_gaps else -slices
         return list(among[np.lexsort(keys)].tolist())
 
 
@@ -263,6 +292,21 @@ def _share(order: Sequence[int], room: Int64, wanted: int, *, fills_gaps: bool) 
         shares[domain] = int(room[domain])
         wanted -= shares[domain]
     return {domain: share for domain, share in shares.items() if share}
+
+
+def link_overlapping(flavors: Collection[Domains]) -> None:
+    """Let the flavors whose lowest level is the node share the room on their common nodes."""
+    by_node = [domains for domains in flavors if domains.is_by_node]
+    for own, other in permutations(by_node, 2):
+        if shared := own.leaf_of.keys() & other.leaf_of.keys():
+            own.overlaps[other] = {own.leaf_of[name]: other.leaf_of[name] for name in shared}
+
+
+def _pods_in(amounts: Amounts, spec: PodSpec) -> Int64:
+    pods = np.full(len(amounts[PODS]), _PODS_MAX)
+    for name, amount in _requests(spec):
+        np.minimum(pods, amounts[name] // min(amount, 2 * _AMOUNT_MAX), out=pods)
+    return pods.clip(0)
 
 
 def _requests(spec: PodSpec) -> list[tuple[str, int]]:
@@ -291,7 +335,8 @@ def place_pod_sets(
                 amounts = domains.copy(amounts)
                 for item in earlier:
                     item.add_to(amounts, -1)
-            if (placements := domains.place(workers, leader, amounts)) is None:
+            placements = domains.place(workers, leader, amounts, is_bare=view == "bare")
+            if placements is None:
                 return None
             placed += placements
             leader = None

@@ -1,7 +1,7 @@
 """Chooses the flavors of one Workload in one ClusterQueue, with their room and its victims."""
 
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping
 from enum import IntEnum
 from functools import cache, cached_property
 from typing import Final, NamedTuple
@@ -18,6 +18,7 @@ from springtide.engine.kueue.quota import Holder, QuotaNode, without
 from springtide.engine.kueue.requests import charged_requests
 from springtide.engine.scheduler.framework.requests import resource_names
 from springtide.model.kueue import (
+    CAPACITY_BUFFER,
     MULTIKUEUE,
     NEVER,
     PROVISIONING,
@@ -34,6 +35,8 @@ from springtide.model.kueue import (
 from springtide.model.pod import PodSpec
 
 Usage = dict[FlavorResource, int]
+Tried = tuple[frozenset[int], ...]
+"""For each choice, the positions of the flavors that the next search leaves out."""
 ATTEMPTS_MAX: Final = 64
 """The limit on the combinations of flavors that are tried for one Workload."""
 _ANY_NODE: Final = Flavor()
@@ -86,7 +89,7 @@ class Demand(msgspec.Struct, frozen=True, gc=False):
 class Attempt(NamedTuple):
     """The outcome of one search, with a flavor for each choice unless the mode is `NO_FIT`.
 
-    Kueue resumes a failed search after the flavors that it has tried: at `resume`, if that is set.
+    Kueue repeats a failed search without the flavors that it has tried, if `resume` names any.
     `placements` are where its pods go once the `victims` have left. A blocked Workload has those
     that it would get if no other ran.
     """
@@ -96,7 +99,7 @@ class Attempt(NamedTuple):
     flavors: tuple[str, ...] = ()
     usage: Mapping[FlavorResource, int] = {}
     borrowing: int = 0
-    resume: tuple[int, ...] = ()
+    resume: Tried = ()
     placements: tuple[Placement, ...] = ()
     victims: tuple[Holder, ...] = ()
 
@@ -117,7 +120,7 @@ class _Option(NamedTuple):
     position: int
     borrowing: int
     contested: tuple[FlavorResource, ...]
-    following: int = 0
+    tried: frozenset[int] = frozenset()
 
 
 class FlavorAssigner:
@@ -172,7 +175,7 @@ class FlavorAssigner:
     def assign(
         self,
         pod_sets: tuple[PodSet, ...],
-        resume: Sequence[int] = (),
+        resume: Tried = (),
         preemptor: Preemptor | None = None,
     ) -> Attempt:
         """Search once. If the pod sets do not fit, but fewer pods may run, search for the most."""
@@ -212,7 +215,7 @@ class FlavorAssigner:
 
     def attempts(self, pod_sets: tuple[PodSet, ...]) -> Iterator[Attempt]:
         """Yield Kueue's successive searches, if none is admitted and the usage stays as it is."""
-        resume: tuple[int, ...] = ()
+        resume: Tried = ()
         for _ in range(ATTEMPTS_MAX):
             attempt = self.assign(pod_sets, resume)
             yield attempt
@@ -339,29 +342,29 @@ class FlavorAssigner:
         ignores_uncovered = self._config.ignores_undeclared
         return Demand(pod_sets, tuple(choices), () if ignores_uncovered else (*sorted(uncovered),))
 
-    def _search(
-        self, demand: Demand, resume: Sequence[int], preemptor: Preemptor | None
-    ) -> Attempt:
+    def _search(self, demand: Demand, resume: Tried, preemptor: Preemptor | None) -> Attempt:
         """Choose flavors by their quota. For want of room, only a later search tries others."""
         if demand.uncovered:
             return Attempt(Mode.NO_FIT, demand)
         usage: Usage = {}
         flavors: list[str] = []
         contested: set[FlavorResource] = set()
-        following = [0] * len(demand.choices)
+        tried = [frozenset[int]()] * len(demand.choices)
         borrowing = 0
         for index, choice in enumerate(demand.choices):
-            best = self._best_flavor(choice, resume[index] if resume else 0, usage, preemptor)
+            skipped = resume[index] if resume else frozenset()
+            best = self._best_flavor(choice, skipped, usage, preemptor)
             if best is None:
                 # Kueue forgets the other flavors of the pod sets that failed.
                 for earlier in range(index):
-                    following[earlier] *= demand.choices[earlier].members != choice.members
-                return Attempt(Mode.NO_FIT, demand, resume=_resume(following))
+                    if demand.choices[earlier].members == choice.members:
+                        tried[earlier] = frozenset()
+                return Attempt(Mode.NO_FIT, demand, resume=_resume(tried))
             usage |= _needs(choice, best.position, usage)
             flavors.append(choice.group.flavors[best.position])
             contested.update(best.contested)
-            following[index], borrowing = best.following, max(borrowing, best.borrowing)
-        attempt = Attempt(Mode.FIT, demand, tuple(flavors), usage, borrowing, _resume(following))
+            tried[index], borrowing = best.tried, max(borrowing, best.borrowing)
+        attempt = Attempt(Mode.FIT, demand, tuple(flavors), usage, borrowing, _resume(tried))
 
         return self._with_room(attempt, contested, preemptor)
 
@@ -396,29 +399,44 @@ class FlavorAssigner:
         return attempt._replace(mode=Mode.BLOCKED, placements=placements)
 
     def _best_flavor(
-        self, choice: Choice, start: int, usage: Usage, preemptor: Preemptor | None
+        self, choice: Choice, skipped: frozenset[int], usage: Usage, preemptor: Preemptor | None
     ) -> _Option | None:
-        queue, best, best_rank = self.queue, None, (0, 0)
+        """Return the flavor that `findFlavorForPodSets` chooses."""
+        queue, total = self.queue, len(choice.group.flavors)
+        best, best_mode, best_rank = None, Mode.NO_FIT, (False, 0, 0)
+        viable, seen = set[int](), total
         for position in choice.candidates:
-            if position < start:
+            if position in skipped:
                 continue
             needs = _needs(choice, position, usage)
-            contested = tuple([key for key, n in needs.items() if n > self.node.available(key)])
-            if not all(self._may_claim(key, needs[key]) for key in contested):
+            if not all(self._may_claim(key, amount) for key, amount in needs.items()):
                 continue
             fits = [self._fit(*item, preemptor) for item in needs.items()]
-            mode, height = worst = min(fits, key=self._rank)
-            option = _Option(position, max(height for _, height in fits), contested)
+            mode, height = min(mode for mode, _ in fits), max(height for _, height in fits)
+            if mode is Mode.NO_FIT:
+                continue
+            if mode > Mode.BLOCKED:
+                viable.add(position)
             goes_on = mode is Mode.BLOCKED or (mode < Mode.FIT and queue.avoids_preemption)
-            if not (goes_on or (height and queue.avoids_borrowing)):
-                return option._replace(following=(position + 1) % len(choice.group.flavors))
-            if best is None or self._rank(worst) > best_rank:
-                best, best_rank = option, self._rank(worst)
-        return best
+            stops = not (goes_on or (height and queue.avoids_borrowing))
+            rank = self._rank(mode, height)
+            if stops or best is None or rank > best_rank:
+                contested = tuple([key for key, n in needs.items() if n > self.node.available(key)])
+                best, best_mode, best_rank = _Option(position, height, contested), mode, rank
+            if stops:
+                seen = position + 1
+                break
+        if best is None or best_mode is Mode.BLOCKED:
+            return best
+        # As in `recordTriedFlavors`, a flavor that would do, but was not chosen, is tried again.
+        tried = skipped.union(range(seen)) - (viable - {best.position})
+        return best._replace(tried=tried) if len(tried) < total else best
 
-    def _rank(self, fit: tuple[Mode, int]) -> tuple[int, int]:
-        mode, height = fit
-        return (-height, mode) if self.queue.prefers_preemption else (mode, -height)
+    def _rank(self, mode: Mode, height: int) -> tuple[bool, int, int]:
+        """As `isPreferred`: a flavor without victims is the worst, whatever the others borrow."""
+        if self.queue.prefers_preemption:
+            return mode > Mode.BLOCKED, -height, mode
+        return mode > Mode.BLOCKED, mode, -height
 
     def _fit(
         self, key: FlavorResource, amount: int, preemptor: Preemptor | None
@@ -428,7 +446,8 @@ class FlavorAssigner:
         if amount <= node.available(key):
             return Mode.FIT, node.borrowing_height(key, amount)
         if not (victims := preemptor.victims({key: amount}, (key,)) if preemptor else ()):
-            return Mode.BLOCKED, node.borrowing_height(key, amount)
+            mode = Mode.BLOCKED if self._may_reclaim(key, amount) else Mode.NO_FIT
+            return mode, node.borrowing_height(key, amount)
         mode = Mode.PREEMPT if any(item.node is node for item in victims) else Mode.RECLAIM
         for victim in victims:
             victim.count_quota(-1, [key])
@@ -438,9 +457,17 @@ class FlavorAssigner:
         return mode, height
 
     def _may_claim(self, key: FlavorResource, amount: int) -> bool:
-        """Return whether Kueue would look for Workloads to preempt for this much quota."""
-        node = self.node
+        """Return whether this much quota is free, or Kueue would look for Workloads to preempt."""
+        if amount <= self.node.available(key):
+            return True
         return amount <= self.capacity(key) and (
+            self.queue.preempts_within != NEVER or self._may_reclaim(key, amount)
+        )
+
+    def _may_reclaim(self, key: FlavorResource, amount: int) -> bool:
+        """Return whether the queue has a claim to this much quota, even if it finds no victims."""
+        node = self.node
+        return (
             amount <= node.total[key]
             or self.preempts_to_borrow
             or node.borrowing_height(key, amount) < node.path[-1].height
@@ -452,7 +479,7 @@ def _places_later(queue: ClusterQueue, flavor: str, objects: KueueObjects) -> bo
     for name, scope in queue.checks.items():
         controller = objects.checks[name].controller if name in objects.checks else ""
         if controller == MULTIKUEUE or (
-            controller == PROVISIONING and flavor in (scope or {flavor})
+            controller in {PROVISIONING, CAPACITY_BUFFER} and flavor in (scope or {flavor})
         ):
             return True
     return False
@@ -468,8 +495,8 @@ def _needs(choice: Choice, position: int, usage: Usage) -> Usage:
     return {key: amount + usage.get(key, 0) for key, amount in needs.items()} if usage else needs
 
 
-def _resume(positions: list[int]) -> tuple[int, ...]:
-    return tuple(positions) if any(positions) else ()
+def _resume(tried: list[frozenset[int]]) -> Tried:
+    return tuple(tried) if any(tried) else ()
 
 
 def _selects(spec: PodSpec, labels: Mapping[str, str]) -> bool:

@@ -106,10 +106,12 @@ class Preemptor:
         """Return, for each try, whether the queue may borrow afterwards."""
         node, preempts_to_borrow = self._node, self._queue.preempts_to_borrow
         is_below_nominal = all(node.usage.get(key, 0) < node.total[key] for key in contested)
-        if not others or not (preempts_to_borrow or is_below_nominal):
+        if not others:
             return (True,)
         is_owed = any(item.is_owed for item in others)
-        return (True, False) if preempts_to_borrow or is_owed else (False, True)
+        if is_below_nominal and not (preempts_to_borrow or is_owed):
+            return (False, True)
+        return (True, False)
 
     def _candidates(
         self, usage: Mapping[FlavorResource, int], contested: Collection[FlavorResource]

@@ -119,7 +119,7 @@ class Holder:
         for key, amount in self.usage.items():
             self.node.add(key, sign * amount)
         for placement in self.placements:
-            placement.add_to(placement.domains.free, -sign)
+            placement.take_room(sign)
 
     def count_quota(self, sign: int, keys: Iterable[FlavorResource]) -> None:
         """Like `count`, but only for this quota."""

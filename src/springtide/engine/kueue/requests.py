@@ -9,21 +9,19 @@ from springtide.model.resources import AmountList, amount
 
 
 def charged_requests(spec: PodSpec, config: KueueConfig) -> AmountList:
-    """Return a pod's requests after the configured exclusions and transformations."""
-    requests = {
-        name: nano
-        for name, nano in exact_requests(spec).items()
-        if not name.startswith(config.excluded_prefixes)
-    }
+    """Return a pod's requests after the configured transformations, and then the exclusions."""
+    requests = exact_requests(spec)
     charged: Nanos = {}
+    generated: Nanos = {}
     for name, requested in requests.items():
         rule = config.transformations.get(name)
-        # A resource that is retained is multiplied as well.
-        nano = _product(requested, requests.get(rule.multiply_by, NANO)) if rule else requested
         if rule is not None:
-            add(charged, {output: _product(nano, factor.nano) for output, factor in rule.outputs})
-        if rule is None or not rule.replaces:
-            add(charged, {name: nano})
+            nano = _product(requested, requests.get(rule.multiply_by, NANO))
+            add(generated, {output: _product(nano, factor.nano) for output, factor in rule.outputs})
+        if (rule is None or not rule.replaces) and not name.startswith(config.excluded_prefixes):
+            charged[name] = requested
+    # Negative outputs offset other outputs, but no request.
+    add(charged, {name: max(nano, 0) for name, nano in generated.items()})
     return tuple((name, amount(name, Quantity(nano=charged[name]))) for name in sorted(charged))
 
 

@@ -11,7 +11,14 @@ from typing import Final
 
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.kueue.domains import Domains, Placement, place_pod_sets
-from springtide.engine.kueue.flavors import ATTEMPTS_MAX, Attempt, FlavorAssigner, Mode, Usage
+from springtide.engine.kueue.flavors import (
+    ATTEMPTS_MAX,
+    Attempt,
+    FlavorAssigner,
+    Mode,
+    Tried,
+    Usage,
+)
 from springtide.engine.kueue.preemption import Preemptor
 from springtide.engine.kueue.quota import Holder, QuotaNode, build_tree, without
 from springtide.model.kueue import NEVER, KueueConfig, KueueObjects, PodSet, Workload
@@ -46,7 +53,7 @@ class Entry:
         self.admitted: Attempt | None = None
         self.victims: tuple[Holder, ...] = ()
         self.behind: Workload | None = None
-        self.resume: tuple[int, ...] = ()
+        self.resume: Tried = ()
         self.failures = 0
 
     @property
@@ -201,7 +208,7 @@ class Scheduler:
 
     def _run_cycles(self) -> None:
         # A cycle that admits nothing can still move a head on to other flavors. It ends once that repeats.
-        seen: set[tuple[tuple[Entry, tuple[int, ...]], ...]] = set()
+        seen: set[tuple[tuple[Entry, Tried], ...]] = set()
         while len(seen) < ATTEMPTS_MAX:
             heads = [head for queue in self._queues.values() if (head := self._nominate(queue))]
             state = tuple((entry, entry.resume) for entry, _ in heads)
@@ -276,6 +283,9 @@ class Scheduler:
                     if any(map(other.usage.get, lacking)) or (other.placements and not lacking)
                 )
                 entry.behind = next(reservers, None)
+                # A head that has lost its quota to another goes on to the next flavors.
+                if lacking and not attempt.victims:
+                    entry.resume = attempt.resume
                 # Kueue assigns it anew, and sets it aside if the reservations leave it no nodes.
                 are_new = entry.behind and not (entry.behind.queued or entry.workload.queued)
                 if are_new and not lacking and not entry.queue.spec.is_strict_fifo:

@@ -60,8 +60,13 @@ _WATCHED_KINDS: Final = frozenset(
     {"PriorityClass", "RuntimeClass", "PersistentVolumeClaim", "PersistentVolume", "StorageClass"}
 )
 # What ties a pod to a queue, or to a domain that Kueue has assigned to another pod.
-_KUEUE_LABELS: Final = frozenset(
-    {kueue_keys.QUEUE_LABEL, kueue_keys.POD_GROUP_LABEL, kueue_keys.PREBUILT_LABEL}
+_KUEUE_KEYS: Final = frozenset(
+    {
+        kueue_keys.QUEUE_LABEL,
+        kueue_keys.POD_GROUP_LABEL,
+        kueue_keys.PREBUILT_LABEL,
+        kueue_keys.WORKLOAD_ANNOTATION,
+    }
 )
 
 
@@ -265,7 +270,7 @@ class PodProjector:
             reason = f"{source.ref.kind} {source.ref.name} is invalid: {error}"
             raise UnusableObjectError(FieldError(field, reason)) from error
         metadata, name = template.metadata, f"{item.name}:{role}"
-        annotations = _without(metadata.annotations, {kueue_keys.WORKLOAD_ANNOTATION})
+        annotations = _without(metadata.annotations, _KUEUE_KEYS)
         if isinstance(item, ProvisioningRequest) and TOPOLOGY_KEY in item.parameters:
             annotations |= _one_domain(item.parameters[TOPOLOGY_KEY], annotations)
         pod = Pod(
@@ -274,7 +279,7 @@ class PodProjector:
             uid=f"{item.uid or item.namespace}/{name}",
             # The capacity is for the time when the gates are gone.
             spec=replace(merge_label_keys(spec, metadata.labels), scheduling_gates=()),
-            labels=_without(metadata.labels, _KUEUE_LABELS),
+            labels=_without(metadata.labels, _KUEUE_KEYS),
             annotations=annotations,
             owner=Owner(kind=item.kind, name=item.name, uid=item.uid or item.label),
             created=item.created,

@@ -36,7 +36,6 @@ from springtide.model.admission import (
 )
 from springtide.model.capacity_request import ProvisioningRequest, RequestState
 from springtide.model.kueue import MULTIKUEUE, PROVISIONING, Flavor, PodSetAssignment, Workload
-from springtide.model.node import HOSTNAME_LABEL
 from springtide.state.kueue.holds import Hold, never, unknown, waiting
 from springtide.state.kueue.jobs import Job, workload_finder
 from springtide.state.kueue.queues import KueueQueues
@@ -46,8 +45,6 @@ from springtide.wire.documents import DecodedInput
 
 SYSTEM: Final = "Kueue"
 _NO_QUOTA: Final = waiting("")
-_PREEMPTING: Final = "Pending the preemption of"
-"""The part of Kueue's message that shows that it has found Workloads to preempt."""
 _JOINTS: Final = {
     AdmissionState.NEVER: ", which can never admit it: ",
     AdmissionState.WAITING: ": ",
@@ -266,7 +263,7 @@ class KueueDecisions:
     def _may_preempt(self, workload: Workload) -> bool:
         """Kueue has looked for victims before it wrote a message, and skips later Workloads like that one."""
         if workload.message:
-            return _PREEMPTING in workload.message
+            return workload.is_preempting
         if self._objects.has_changes or not workload.queued:
             return True
         rejected = self._first_rejected.get(self._shape(workload))
@@ -279,7 +276,7 @@ class KueueDecisions:
         return {
             self._shape(item): item.queued
             for item in workloads
-            if item.message and _PREEMPTING not in item.message
+            if item.message and not item.is_preempting
             if item.is_active and not (item.has_quota or item.hold)
         }
 
@@ -367,7 +364,7 @@ class KueueDecisions:
         if doubt := self._doubts.get(entry):
             return unknown(f"there is quota for it, but {doubt}", _watch(workload))
         if not job.is_ordered and attempt.depends_on_order:
-            remedy = f"Name each pod's role in the annotation {kueue_keys.ROLE_HASH}."
+            remedy = "Select one flavor's nodes in each pod."
             return unknown("which of its pods get which flavor depends on a hash", remedy)
         if self.queues.config.blocks_until_ready and self._unready:
             return waiting(f"the pods of {self._unready.label} must be ready first")
@@ -499,8 +496,7 @@ class KueueDecisions:
         self, workload: Workload, role: str, flavor: Flavor
     ) -> tuple[Toleration, ...] | None:
         """Return the tolerations by which Kueue chooses nodes: not those that pods get later."""
-        levels = self._objects.topologies.get(flavor.topology, ())
-        if workload.is_admitted or HOSTNAME_LABEL not in levels:
+        if workload.is_admitted or flavor.topology not in self._objects.topologies:
             return None
         pod_sets = workload.pod_sets
         return next(
@@ -595,15 +591,17 @@ class KueueDecisions:
 
 
 def _uneven_slices(entry: Entry, attempt: Attempt | None) -> Hold | None:
-    """Return a hold if Kueue would assign no node to the pods of a last, incomplete slice."""
+    """Return a hold if a pod set has a last, incomplete slice, whose domain is not predicted."""
     for item in attempt.demand.pod_sets if attempt else entry.workload.pod_sets:
         for _, size in item.topology.slices[:1]:
             if size > 0 and (rest := item.count % size) and (attempt or item.min_count is None):
-                return never(
-                    f"its {pluralize(item.count, 'pod')} are no multiple of its slices of {size}, "
-                    f"so Kueue would give {rest} of them no node",
-                    f"Run {item.count - rest + size} pods, or change {kueue_keys.SLICE_SIZE}.",
+                cause = (
+                    f"its {pluralize(item.count, 'pod')} are no multiple of its slices of {size}"
                 )
+                remedy = f"Run {item.count - rest + size} pods, or change the size of the slices."
+                if item.topology.slices[1:]:
+                    return never(f"{cause}, which several layers of slices need", remedy)
+                return unknown(f"{cause}, and the room for the rest is not evaluated", remedy)
     return None
 
 

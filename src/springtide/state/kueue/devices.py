@@ -4,17 +4,15 @@ from collections import Counter
 from functools import cache
 
 from springtide.base.quantity import NANO, Quantity
-from springtide.base.resource_names import is_extended_resource
 from springtide.engine.kueue.requests import charged_requests
 from springtide.engine.scheduler.dra.extended_resources import classes_by_resource, extended_names
+from springtide.engine.scheduler.framework.requests import exact_requests
 from springtide.model.kueue import KueueConfig
-from springtide.model.pod import Container, PodClaim, PodSpec
-from springtide.model.resource_claims import ALL, ExactRequest
+from springtide.model.pod import PodClaim, PodSpec
+from springtide.model.resource_claims import ALL, ClaimDeviceRequest, ClaimRequest, ExactRequest
 from springtide.model.resources import AmountList, amount
 from springtide.state.kueue.holds import CONFIG_HINT, Hold, lacking, never, unknown
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s.admission_input import ManifestTemplate
-from springtide.wire.k8s.pod_admission.plugins import spec_field
 
 
 class DeviceCharges:
@@ -25,21 +23,9 @@ class DeviceCharges:
         self._config = decoded.kueue_config or KueueConfig()
         self._objects = objects = decoded.device_objects
         self._backing = classes_by_resource(objects.classes.values())
+        self._has_all_classes = has_all_classes
         self._lacks_classes = not (has_all_classes or objects.classes)
         self.requests = cache(self._requests)
-
-    def unmapped(self, spec: PodSpec) -> Hold | None:
-        """Return a hold if the charge for a pod with only limits depends on Kueue's version."""
-        mapped = self._mapped_resources(spec)
-        if isinstance(mapped, Hold):
-            return None
-        for name, resource in mapped.items():
-            if resource != name:
-                return unknown(
-                    f"before 0.19.10, Kueue charges {name} as {resource} only if it is under requests",
-                    f"Repeat the limit of {name} under requests.",
-                )
-        return None
 
     def _requests(self, namespace: str, spec: PodSpec) -> AmountList | Hold | None:
         """Return all that one pod is charged, or None if no DeviceClass changes that."""
@@ -57,9 +43,7 @@ class DeviceCharges:
         charged = dict(charged_requests(spec, self._config))
         for name, resource in mapped.items():
             charged.pop(name, None)
-            # Kueue counts a sidecar like any other init container here.
-            starting = max((_count(item, name) for item in spec.init_containers), default=0)
-            devices[resource] += max(starting, sum(_count(item, name) for item in spec.containers))
+            devices[resource] += exact_requests(spec)[name] // NANO
         for name, count in devices.items():
             charged[name] = charged.get(name, 0) + amount(name, Quantity(nano=count * NANO))
         return tuple(sorted(charged.items()))
@@ -68,7 +52,7 @@ class DeviceCharges:
         """Return the name under which Kueue charges each extended resource that it maps."""
         config, mapped = self._config, {}
         is_mapping = config.maps_extended and bool(config.device_resources)
-        for name in sorted(filter(is_extended_resource, extended_names(spec))):
+        for name in sorted(extended_names(spec)):
             device_class = self._backing.get(name)
             cause = f"Kueue's deviceClassMappings may charge {name} under another name"
             if is_mapping and self._lacks_classes:
@@ -88,11 +72,10 @@ class DeviceCharges:
         if not self._has_config:
             cause = "the quota of its device claims depends on Kueue's deviceClassMappings"
             return unknown(cause, CONFIG_HINT)
-        if not self._config.device_resources:
-            return unknown(
-                "Kueue has no deviceClassMappings in force, so it ignores or refuses device claims, "
-                "depending on its version",
-                "Map the DeviceClasses in resources.deviceClassMappings of Kueue's Configuration.",
+        if not self._config.accepts_claims:
+            return lacking(
+                "Kueue refuses device claims without the feature gate KueueDRAIntegration",
+                "Turn that gate on in Kueue's Configuration.",
             )
         if reference.claim:
             cause = f"Kueue admits no job that names a ResourceClaim, such as {reference.claim}"
@@ -102,15 +85,32 @@ class DeviceCharges:
         if template is None:
             return unknown(f"{label} is not in the input", kinds=("resourceclaimtemplates",))
         devices: Counter[str] = Counter()
-        is_plain = not (template.has_config or template.content.constraints)
+        has_selectors = False
         for entry in template.content.requests:
-            if not isinstance(entry, ExactRequest):
-                return _unsupported("firstAvailable", label)
-            request = entry.request
-            if request.mode == ALL:
-                return _unsupported("allocationMode: All", label)
+            charge = self._charge(entry, label)
+            if isinstance(charge, Hold):
+                return charge
+            devices.update(charge)
+            has_selectors |= all(item.selectors for item in _alternatives(entry))
+        if has_selectors:
+            return unknown(
+                f"Kueue compares the selectors of {label} with the cluster's devices, "
+                "which is not evaluated"
+            )
+        return devices
+
+    def _charge(self, entry: ClaimRequest, label: str) -> dict[str, int] | Hold:
+        """Return the charge for one request, as `chargesForClaimSpec` does."""
+        charges = set[tuple[str, int]]()
+        for request in _alternatives(entry):
+            if self._has_all_classes and request.class_name not in self._objects.classes:
+                cause = f"DeviceClass {request.class_name} does not exist"
+                return lacking(cause, f"Create it, or correct {label}.")
             if request.admin_access:
-                return _unsupported("adminAccess", label)
+                continue
+            if request.mode == ALL:
+                cause = f"Kueue does not support allocationMode: All, which {label} has"
+                return never(cause, "Request a count instead.")
             resource = self._config.device_resources.get(request.class_name)
             if resource is None:
                 return lacking(
@@ -119,30 +119,17 @@ class DeviceCharges:
                 )
             if not resource:
                 return _uncounted(request.class_name)
-            devices[resource] += request.count
-            is_plain = is_plain and not request.selectors
-        if not is_plain:
-            return unknown(
-                f"{label} has selectors, constraints or a config, which Kueue 0.17 refuses and "
-                "0.19 accepts"
+            charges.add((resource, request.count))
+        if len(charges) > 1:
+            return never(
+                f"the firstAvailable alternatives of {label} differ in their count or quota",
+                "Give them the same count, and DeviceClasses that Kueue maps to one resource.",
             )
-        return devices
+        return dict(charges)
 
 
-def requests_devices(template: ManifestTemplate) -> bool:
-    """Return whether every version of Kueue looks for DRA devices in a template."""
-    spec = spec_field(template)
-    containers = (*spec["initContainers"].entries(), *spec["containers"].entries())
-    names = (name for item in containers for name in item["resources"]["requests"].mapping())
-    return bool(template.spec.device_claims) or any(map(is_extended_resource, names))
-
-
-def _count(container: Container, name: str) -> int:
-    return sum(requested.value() for key, requested in container.requests if key == name)
-
-
-def _unsupported(field: str, label: str) -> Hold:
-    return never(f"Kueue does not support {field}, which {label} has", "Remove that field.")
+def _alternatives(entry: ClaimRequest) -> tuple[ClaimDeviceRequest, ...]:
+    return (entry.request,) if isinstance(entry, ExactRequest) else entry.alternatives
 
 
 def _uncounted(class_name: str) -> Hold:

@@ -3,7 +3,7 @@
 from collections import defaultdict
 from collections.abc import Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from functools import cache
+from functools import cache, cached_property
 from itertools import filterfalse
 from typing import Final
 
@@ -15,7 +15,6 @@ from springtide.base.kueue_keys import GROUP_NAME
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.kueue import KueueConfig, KueueObjects, PodSet, Workload
 from springtide.model.pod import Pod, PodSpec
-from springtide.state.kueue.devices import requests_devices
 from springtide.state.kueue.holds import Hold, lacking, unknown, waiting
 from springtide.state.kueue.job_kinds import child_job_labels, webhook_hold
 from springtide.state.kueue.queues import namespace_labels
@@ -99,12 +98,10 @@ class _JobFinder:
                 if workload.is_admitted or _is_gated(pod):
                     groups[workload.namespace, workload.name].append(pod)
             elif _is_gated(pod):
-                groups[pod.namespace, pod.labels.get(kueue_keys.POD_GROUP_LABEL) or pod.uid].append(
-                    pod
-                )
+                groups[pod.namespace, _group(pod) or pod.uid].append(pod)
         by_owner: dict[Hashable, list[Pod]] = defaultdict(list)
         for pod in filterfalse(virtual_owner, self._decoded.manifests):
-            if name := pod.labels.get(kueue_keys.POD_GROUP_LABEL):
+            if name := _group(pod):
                 groups[pod.namespace, name].append(pod)
             else:
                 by_owner[pod.owner.uid if pod.owner else pod.uid].append(pod)
@@ -135,18 +132,32 @@ class _JobFinder:
         queue = self._queue_name(first, labels, framework, is_stored=is_stored)
         if queue is None or (owner and not is_update and _is_running(owner, framework)):
             return
-        for members in _split(pods, framework, is_group=kueue_keys.POD_GROUP_LABEL in first.labels):
+        # Like the default queue, the default class is given only when a job is created.
+        is_created = not (is_stored or (_is_gated(first) and not self._owners.is_manifest(first)))
+        if is_created and self._has_default_class and not labels.get(kueue_keys.PRIORITY_LABEL):
+            labels[kueue_keys.PRIORITY_LABEL] = kueue_keys.DEFAULT_PRIORITY_CLASS
+        for members in _split(pods, framework, is_group=bool(_group(first))):
             job = self._new_job(members, None if framework in _PER_POD else owner, labels, queue)
             hold = webhook_hold(owner) or self._hold(job, labels, stored)
+            hold = hold or _annotation_hold(members, owner)
             if kueue_keys.PRIORITY_LABEL not in labels:
                 hold = hold or self._run_policy_hold(owner)
             yield replace(job, hold=hold, replaces=stored)
 
+    @cached_property
+    def _has_default_class(self) -> bool:
+        """Return whether the WorkloadPriorityClass `default` exists, even if the input lacks it."""
+        objects, name = self._objects, kueue_keys.DEFAULT_PRIORITY_CLASS
+        if not self._config.gives_default_priority:
+            return False
+        if name in objects.priorities or f"WorkloadPriorityClass/{name}" in objects.malformed:
+            return True
+        if "WorkloadPriorityClass" in self._decoded.listed_kinds:
+            return False
+        return any(workload.has_default_class for workload in objects.workloads)
+
     def stored_workload(self, pod: Pod) -> Workload | None:
-        name = pod.labels.get(kueue_keys.PREBUILT_LABEL) or pod.labels.get(
-            kueue_keys.POD_GROUP_LABEL
-        )
-        if name:
+        if name := kueue_keys.named_workload(pod.labels, pod.annotations):
             return self._by_name.get((pod.namespace, name))
         if (workload := self._by_job.get(pod.uid)) or pod.owner is None:
             return workload
@@ -200,7 +211,7 @@ class _JobFinder:
         queue: str,
     ) -> Job:
         first, by_role = pods[0], _by_role(pods)
-        is_group = kueue_keys.POD_GROUP_LABEL in first.labels
+        is_group = bool(_group(first))
         if is_group:
             by_role = dict(sorted(by_role.items()))
         minimum = ""
@@ -217,9 +228,7 @@ class _JobFinder:
         priorities = (pod.spec.priority for pod in ranked if pod.priority_class)
         workload = Workload(
             namespace=first.namespace,
-            name=owner.key.name
-            if owner
-            else first.labels.get(kueue_keys.POD_GROUP_LABEL, first.name),
+            name=owner.key.name if owner else _group(first) or first.name,
             queue=queue,
             pod_sets=tuple(
                 PodSet(
@@ -238,7 +247,6 @@ class _JobFinder:
             job_kind=owner.key.kind if owner else "Pod",
             owner_uids=(owner.uid,) if owner else (),
             limit_s=parse_size(labels.get(kueue_keys.TIME_LIMIT_LABEL, "")) or None,
-            has_only_limits=owner is not None and self._has_only_limits(by_role.values()),
         )
         is_gated = _is_gated(first) and not self._owners.is_manifest(first)
         is_submitted = is_gated or (owner is not None and not owner.is_manifest)
@@ -247,16 +255,9 @@ class _JobFinder:
             pods=by_role,
             is_new=True,
             is_submitted=is_submitted,
-            is_ordered=not is_group or all(kueue_keys.ROLE_HASH in pod.annotations for pod in pods),
+            is_ordered=not is_group,
             is_gated=is_gated,
         )
-
-    def _has_only_limits(self, roles: Iterable[Sequence[Pod]]) -> bool:
-        """The API server copies limits to requests in a pod, but not in the template that Kueue reads."""
-        if not (self._config.device_resources or self._decoded.device_objects.classes):
-            return False
-        templates = (self._decoded.admission.templates.get(pods[0].key) for pods in roles)
-        return not any(item is None or requests_devices(item) for item in templates)
 
     def _submitted_spec(self, pod: Pod) -> PodSpec:
         """Return a pod's spec without what the API server or KubeRay adds after Kueue looks."""
@@ -281,7 +282,9 @@ class _JobFinder:
                 "To check it as a new job, give it another name.",
             )
         size = parse_size(first.annotations.get(kueue_keys.POD_GROUP_SIZE, ""))
-        if kueue_keys.POD_GROUP_LABEL in first.labels and len(pods) < size:
+        if _group(first) and len(pods) < size:
+            if first.annotations.get(kueue_keys.FAST_ADMISSION) == "true":
+                return _unmodelled(kueue_keys.FAST_ADMISSION)
             return waiting(f"its group has {len(pods)} of {size} pods", "Create the other pods.")
         return self._priority_hold(labels.get(kueue_keys.PRIORITY_LABEL, ""))
 
@@ -310,6 +313,23 @@ def _run_policy_class(owner: WorkloadEntry) -> str:
         with suppress(MalformedObjectError):
             return to_field(owner.workload)[path].text()
     return ""
+
+
+def _annotation_hold(pods: Sequence[Pod], owner: WorkloadEntry | None) -> Hold | None:
+    annotations = owner.workload.metadata.annotations if owner else pods[0].annotations
+    if gate := annotations.get(kueue_keys.GATED_BY):
+        return waiting(f"its admission is gated by {gate}")
+    if any(kueue_keys.TOPOLOGY_SPREADING in pod.annotations for pod in pods):
+        return _unmodelled(kueue_keys.TOPOLOGY_SPREADING)
+    return None
+
+
+def _unmodelled(annotation: str) -> Hold:
+    return unknown(f"it has the annotation {annotation}, which is not modelled")
+
+
+def _group(pod: Pod) -> str:
+    return kueue_keys.pod_group(pod.labels, pod.annotations)
 
 
 def _is_gated(pod: Pod) -> bool:
@@ -351,7 +371,7 @@ def _by_role(pods: Sequence[Pod]) -> dict[str, list[Pod]]:
     for pod in pods:
         if role := pod.annotations.get(kueue_keys.ROLE_HASH):
             roles[role].append(pod)
-        elif pod.owner is None or kueue_keys.POD_GROUP_LABEL in pod.labels:
+        elif pod.owner is None or _group(pod):
             roles[shapes.setdefault(pod.spec, pod.name)].append(pod)
         else:
             # A missing pod is named `<workload>[-<role>]-<number>`.

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from springtide.base import kueue_keys
 from springtide.base.resource_names import is_extended_resource
 from springtide.base.selectors import Selector
+from springtide.engine.kueue.quota import QuotaNode
 from springtide.engine.kueue.requests import charged_requests
 from springtide.engine.kueue.scheduler import QueueState, build_queues
 from springtide.model.accelerators import WHOLE_DEVICE_RESOURCES
@@ -66,9 +67,6 @@ class KueueQueues:
 
         A charge that is not known is left to `request_doubt`.
         """
-        if workload.has_only_limits:
-            holds = (self._devices.unmapped(item.spec) for item in workload.pod_sets)
-            return next(filter(None, holds), workload)
         pod_sets = list(workload.pod_sets)
         for index, pod_set in enumerate(pod_sets):
             if pod_set.requests is not None:
@@ -89,7 +87,7 @@ class KueueQueues:
             if pod_set.requests is not None:
                 continue
             charged = self._devices.requests(workload.namespace, pod_set.spec)
-            if isinstance(charged, Hold) and not workload.has_only_limits:
+            if isinstance(charged, Hold):
                 return charged
             changed, added = self._unexplained_resources
             if (changed or added) and (
@@ -181,7 +179,33 @@ class KueueQueues:
         if problem := objects.unusable_queues.get(name):
             return unknown(f"the quota of ClusterQueue {name} is not known", problem)
         queue = objects.cluster_queues.get(name)
-        return self._absent("ClusterQueue", name) if queue is None else self._inactive(queue)
+        if queue is None:
+            return self._absent("ClusterQueue", name)
+        if hold := self._inactive(queue):
+            return hold
+        if cause := self._unmodelled.get(self.states[name].node.path[-1]):
+            return unknown(f"{cause}, which is not modelled")
+        return None
+
+    @cached_property
+    def _unmodelled(self) -> dict[QuotaNode, str]:
+        """Return, by the root of a tree of queues, an object that may change any admission in it."""
+        objects, found = self.objects, dict[QuotaNode, str]()
+        for name, queue in self.states.items():
+            root, cohort_name = queue.node.path[-1], queue.spec.cohort
+            if queue.spec.unmodelled:
+                found.setdefault(root, f"ClusterQueue {name} has {queue.spec.unmodelled}")
+            while cohort := objects.cohorts.get(cohort_name):
+                if cohort.unmodelled:
+                    found.setdefault(root, f"Cohort {cohort_name} has {cohort.unmodelled}")
+                cohort_name = cohort.parent
+        for item in objects.workloads:
+            if item.unmodelled:
+                name = item.cluster_queue or self._cluster_queue(item.namespace, item.queue)
+                if name in self.states:
+                    cause = f"Workload {item.namespace}/{item.name} has {item.unmodelled}"
+                    found.setdefault(self.states[name].node.path[-1], cause)
+        return found
 
     def _inactive(self, queue: ClusterQueue) -> Hold | None:
         objects, name = self.objects, queue.name

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Sequence
 
 from springtide.base.kueue_keys import WORKLOAD_ANNOTATION
-from springtide.engine.kueue.domains import Domains, Placement
+from springtide.engine.kueue.domains import Domains, Placement, link_overlapping
 from springtide.engine.placement.classes import bound_amounts
 from springtide.engine.scaleup.plan_types import SizedGroup
 from springtide.engine.templates.builder import NodeTemplate
@@ -24,6 +24,7 @@ class FlavorRoom:
             for name, flavor in objects.flavors.items()
             if flavor.topology in objects.topologies
         }
+        link_overlapping(self.domains.values())
         assigned = {
             (workload.namespace, key)
             for workload in (objects.workloads if self.domains else ())
@@ -31,21 +32,22 @@ class FlavorRoom:
             for key in (workload.name, *workload.owner_uids)
         }
         for pod in decoded.pods if self.domains else ():
-            # Kueue hands out the room of an evicted Workload while its pods are still stopping.
+            # Kueue waits for the stopping pods of an evicted Workload, and preempts no others.
             is_leaving = pod.is_terminating and WORKLOAD_ANNOTATION in pod.annotations
             if pod.is_finished or is_leaving or not assigned.isdisjoint(job_keys(pod)):
                 continue
             for domains in self.domains.values():
-                if (leaf := domains.leaf_of.get(pod.node_name)) is not None:
+                if pod.node_name in domains.leaf_of:
                     stays = pod.is_daemon or pod.is_mirror
-                    domains.add_pod(leaf, bound_amounts(pod), is_daemon=stays)
+                    domains.add_pod(pod.node_name, bound_amounts(pod), is_daemon=stays)
 
     def placements_of(self, workload: Workload) -> tuple[Placement, ...]:
         """Return the room that Kueue has assigned to a Workload."""
         placements = []
         for item in workload.assignments if self.domains else ():
             domains = next(filter(None, map(self.domains.get, item.flavors)), None)
-            if domains is None or not item.topology_assignment:
+            # A pod set that has finished gives its room back.
+            if domains is None or not (item.topology_assignment and item.count):
                 continue
             counts: Counter[int] = Counter()
             try:

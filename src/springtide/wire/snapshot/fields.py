@@ -16,6 +16,7 @@ from springtide.wire.k8s.group_topology import PartitionPolicy
 from springtide.wire.k8s.hyper_nodes import HyperNodeSpec
 from springtide.wire.k8s.kinds import API_KINDS, DECODERS
 from springtide.wire.k8s.kueue import config as kueue_config
+from springtide.wire.k8s.kueue import gates as kueue_gates
 from springtide.wire.k8s.kueue import schema as kueue_schema
 from springtide.wire.k8s.kueue.topology import TopologyRequest
 from springtide.wire.kubescheduler.defaults import DEFAULT_PLUGINS
@@ -87,8 +88,7 @@ ALLOWED: Final = (
     _UNTYPED
     | _UNTYPED_POLICIES
     | workloads.TERMS
-    | kueue_config.GATES
-    | kueue_config.DRA_GATES
+    | kueue_gates.FOLLOWED.union(kueue_gates.ASSUMED, kueue_schema.UNMODELLED)
     | {info.encode_name for info in _TYPES if isinstance(info, inspect.Field)}
 ) - _UNUSED
 ENUMERATED: Final = API_WORDS.union(

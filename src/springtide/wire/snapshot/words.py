@@ -105,7 +105,7 @@ _KEY_PARTS: Final = word_set("""
     minimum neurondevice nodeclass operands owner parallelism pci plugin podset preemptable preferred
     queue queued required security slice storageclass total unconstrained vram with 10de 0300 0302
     load move first next part partial timeout remediator sharing strategy updateinprogress
-    gated prebuilt workload replacement for consume provisioning
+    gated prebuilt workload replacement for consume provisioning assignment fast planner preemption spreading
     clique dra drivers elastic requested partition superpodid topotree
     interruptible scalesetpriority delay up preemptibility priorityclassname project pool segment
     cost deletion pre pull affinity allocation anti available gate jdb order revocable rollouts weight

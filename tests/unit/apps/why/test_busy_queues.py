@@ -121,15 +121,24 @@ def test_pods_with_a_host_port_start_only_if_kueue_puts_them_apart(ask, gpus, ve
     assert (job["verdict"], "to a0," in job["answer"]) == (verdict, verdict == "Never")
 
 
-def test_a_count_that_the_slice_size_does_not_divide_is_rejected(ask):
-    slices = {"podset-slice-required-topology": HOST, "podset-slice-size": "2"}
+LAYERS = json.dumps([{"topology": RACK, "size": 2}, {"topology": HOST, "size": 1}])
+
+
+@pytest.mark.parametrize(
+    ("slices", "verdict"),
+    [
+        ({"podset-slice-required-topology": HOST, "podset-slice-size": "2"}, "Unknown"),
+        ({"podset-slice-required-topology-constraints": LAYERS}, "Never"),
+    ],
+)
+def test_a_count_that_the_slice_size_does_not_divide_gets_no_yes(ask, slices, verdict):
     metadata = {"annotations": {f"{kueue.GROUP}/{key}": value for key, value in slices.items()}}
 
     code, job = ask(
         [*cluster(has_topology=True), kueue.job("j", "q", 5, pod={"metadata": metadata})]
     )
 
-    assert (code, job["verdict"], "Run 6 pods" in job["remedy"]) == (1, "Never", True)
+    assert (code, job["verdict"], "Run 6 pods" in job["remedy"]) == (1, verdict, True)
 
 
 @pytest.mark.parametrize(("flags", "expected"), [([], 1), (["--allow-preemption"], 0)])

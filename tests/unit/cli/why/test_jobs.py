@@ -469,7 +469,8 @@ def test_a_job_that_fits_no_domain_gets_the_smallest_change_and_one_explanation(
     [
         ("kubernetes.io/hostname", [], "Never"),
         ("kubernetes.io/hostname", [{"key": GPU, "operator": "Exists"}], "StartsNow"),
-        ("pool", [], "StartsNow"),
+        ("pool", [], "Never"),
+        ("pool", [{"key": GPU, "operator": "Exists"}], "StartsNow"),
     ],
 )
 def test_kueue_chooses_nodes_without_the_toleration_that_the_cluster_adds(

@@ -68,19 +68,73 @@ def test_job_is_unknown_without_the_configuration(decide, new, resource):
     assert (admission.state, "kueue-manager-config" in admission.remedy) == (UNKNOWN, True)
 
 
+@pytest.mark.parametrize(("count", "state"), [(2, ADMITTED), (1, NEVER)])
+@pytest.mark.parametrize("resource", [GPU, f"deviceclass.resource.kubernetes.io/{dra.DRIVER}"])
+def test_limit_without_a_request_is_mapped_too(decide, resource, count, state):
+    new = job("j", "q")
+    new["spec"]["template"]["spec"]["containers"][0]["resources"] = {"limits": {resource: 2}}
+
+    assert decide(mappings(), quota(count), CLASS, new)["j"].state is state
+
+
 @pytest.mark.parametrize(
-    ("objects", "state", "remedy"),
+    ("restart", "state"), [({"restartPolicy": "Always"}, NEVER), ({}, ADMITTED)]
+)
+def test_devices_of_a_sidecar_add_to_those_of_the_containers(decide, restart, state):
+    helper = {"name": "helper", "image": "app", "resources": {"limits": {GPU: 1}}, **restart}
+    new = job("j", "q", 1, 2, pod={"initContainers": [helper]})
+
+    assert decide(mappings(), quota(2), CLASS, new)["j"].state is state
+
+
+@pytest.mark.parametrize(("is_admin", "state"), [(True, ADMITTED), (False, NEVER)])
+def test_admin_access_is_free(decide, is_admin, state):
+    objects = mappings(), quota(1), CLASS, template(adminAccess=is_admin)
+
+    assert decide(*objects, claiming())["j"].state is state
+
+
+def alternatives(*requests):
+    value = template()
+    listed = [
+        {"name": f"r{number}", "deviceClassName": name, "count": count}
+        for number, (name, count) in enumerate(requests)
+    ]
+    value["spec"]["spec"]["devices"]["requests"] = [{"name": "gpu", "firstAvailable": listed}]
+    return value
+
+
+@pytest.mark.parametrize(
+    ("second", "count", "state", "text"),
     [
-        ([mappings(), quota(2)], UNKNOWN, f"Repeat the limit of {GPU} under requests."),
-        ([mappings(), quota(2, GPU)], UNKNOWN, f"Repeat the limit of {GPU} under requests."),
-        ([mappings(name=GPU), quota(2, GPU)], ADMITTED, ""),
-        ([quota(2, GPU)], ADMITTED, ""),
+        (("same", 2), 2, ADMITTED, ""),
+        (("same", 2), 1, NEVER, "gpus"),
+        (("same", 1), 2, NEVER, "differ in their count or quota"),
+        (("apart", 2), 2, NEVER, "differ in their count or quota"),
+        (("unmapped", 2), 2, NEVER, "lack DeviceClass unmapped"),
     ],
 )
-def test_limit_without_a_request_is_unknown_if_a_mapping_renames_it(decide, objects, state, remedy):
-    admission = decide(*objects, CLASS, job("j", "q", 1, 2))["j"]
+def test_alternatives_are_charged_once_if_they_cost_the_same(decide, second, count, state, text):
+    config = mappings(deviceClassNames=[dra.DRIVER, "same"])
+    config["resources"]["deviceClassMappings"] += [{"name": "x", "deviceClassNames": ["apart"]}]
 
-    assert (admission.state, admission.remedy) == (state, remedy)
+    decisions = decide(config, quota(count), alternatives((dra.DRIVER, 2), second), claiming())
+
+    assert (decisions["j"].state, text in decisions["j"].reason) == (state, True)
+
+
+def test_template_with_a_constraint_is_admitted(decide):
+    constrained = template()
+    constrained["spec"]["spec"]["devices"]["constraints"] = [{"matchAttribute": "a.example/numa"}]
+
+    assert decide(mappings(), quota(2), CLASS, constrained, claiming())["j"].state is ADMITTED
+
+
+@pytest.mark.parametrize(("classes", "state"), [([], NEVER), ([CLASS], ADMITTED)])
+def test_template_needs_its_device_class(decide, classes, state):
+    listed = {"apiVersion": CLASS["apiVersion"], "kind": "DeviceClassList", "items": classes}
+
+    assert decide(mappings(), quota(2), listed, template(), claiming())["j"].state is state
 
 
 def test_backed_job_is_unknown_if_the_input_has_mappings_but_no_classes(decide):
@@ -92,7 +146,6 @@ def test_backed_job_is_unknown_if_the_input_has_mappings_but_no_classes(decide):
     [
         configuration(),
         mappings(deviceClassNames=["other"]),
-        mappings({"DynamicResourceAllocation": True}),
         mappings({"KueueDRAIntegration": False}),
         mappings({"KueueDRAIntegrationExtendedResource": False}),
     ],
@@ -105,12 +158,12 @@ def test_backed_job_keeps_its_resource_unless_a_mapping_applies(decide, config):
     ("objects", "state", "text"),
     [
         ([mappings(), template(allocationMode="All")], NEVER, "allocationMode: All"),
-        ([mappings(), template(adminAccess=True)], NEVER, "adminAccess"),
+        ([mappings({"KueueDRAIntegration": False}), template()], NEVER, "refuses device claims"),
         ([mappings(deviceClassNames=["other"]), template()], NEVER, "lack DeviceClass"),
-        ([mappings(), template(selector="true")], UNKNOWN, "0.17 refuses"),
+        ([mappings(), template(selector="true")], UNKNOWN, "compares the selectors"),
         ([mappings(sources=[{"counter": {"name": "memory"}}]), template()], UNKNOWN, "sources"),
         ([mappings()], UNKNOWN, "two is not in the input"),
-        ([configuration(), template()], UNKNOWN, "no deviceClassMappings"),
+        ([configuration(), template()], NEVER, "lack DeviceClass"),
     ],
 )
 def test_claim_that_kueue_cannot_count_is_not_admitted(decide, objects, state, text):

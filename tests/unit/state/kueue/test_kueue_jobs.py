@@ -265,3 +265,36 @@ def test_flavor_decides_which_group_grows_also_in_a_snapshot(tmp_path, capsys, i
 
     groups = json.loads(capsys.readouterr().out)["groups"]
     assert (code, [group["sizeAfter"] for group in groups]) == (0, [1, 3])
+
+
+@pytest.mark.parametrize(("size", "expected"), [("2", "Admitted"), ("3", "Waiting")])
+def test_annotation_names_a_group_like_the_label(read, size, expected):
+    annotations = {f"{GROUP}/pod-group-name": "g", f"{GROUP}/pod-group-total-count": size}
+    spec = template(1)["spec"]
+    group = [manifest("v1", "Pod", spec, name=name, annotations=annotations) for name in "xy"]
+
+    assert pods_by_state(read(queue("q", {"a": 4}), group)) == {expected: 2}
+
+
+@pytest.mark.parametrize(
+    ("gate", "expected"), [("example.com/review", "Waiting"), ("", "Admitted")]
+)
+def test_new_job_waits_for_the_controller_that_gates_its_admission(decide, gate, expected):
+    new = job("j", "q", metadata={"annotations": {f"{GROUP}/admission-gated-by": gate}})
+
+    assert decide(queue("q", {"a": 1}), new)["j"].state == expected
+
+
+@pytest.mark.parametrize(
+    ("metadata", "condition", "expected"),
+    [
+        ({"deletionTimestamp": "2026-03-01T10:05:00Z"}, "PodsReady", "Admitted"),
+        ({}, "WaitingForReplacementPods", "Admitted"),
+        ({}, "PodsReady", "Waiting"),
+    ],
+)
+def test_workload_that_kueue_passes_over_takes_no_quota(decide, metadata, condition, expected):
+    older = workload("w", "q", status={"conditions": [{"type": condition, "status": "True"}]})
+    older["metadata"] |= metadata
+
+    assert decide(queue("q", {"a": 1}), older, job("j", "q"))["j"].state == expected

@@ -3,15 +3,18 @@
 import pytest
 
 from tests.support.builders.kueue import (
+    GROUP,
     cohort,
     configuration,
     job,
+    kueue_object,
     queue,
     rejected,
     running,
     workload,
 )
 
+PRIORITY_LABEL = f"{GROUP}/priority-class"
 WITHIN = {"preemption": {"withinClusterQueue": "LowerPriority"}}
 
 
@@ -162,3 +165,92 @@ def test_preemption_of_workloads_that_only_the_status_shows_is_unknown(decide):
     queues = queue("q", {"a": 4}, status={"flavorsReservation": usage}, **WITHIN)
 
     assert decide(queues, job("j", "q"))["j"].state == "Unknown"
+
+
+def priority_class(name, value):
+    return kueue_object("WorkloadPriorityClass", name) | {"value": value}
+
+
+@pytest.mark.parametrize(
+    ("objects", "labels", "expected"),
+    [
+        pytest.param([priority_class("default", 100)], {}, {"x"}, id="default_class"),
+        pytest.param([priority_class("high", 100)], {}, set(), id="no_default_class"),
+        pytest.param(
+            [priority_class("default", 100), priority_class("low", 1)],
+            {PRIORITY_LABEL: "low"},
+            set(),
+            id="own_class",
+        ),
+        pytest.param(
+            [
+                priority_class("default", 100),
+                configuration(featureGates={"WorkloadPriorityClassDefaulting": False}),
+            ],
+            {},
+            set(),
+            id="gate_is_off",
+        ),
+    ],
+)
+def test_a_job_without_a_class_has_the_priority_of_the_class_default(
+    decide, objects, labels, expected
+):
+    stored = queue("q", {"a": 4}, **WITHIN), running("x", "q", "a", 4, priority=10)
+
+    admission = decide(*stored, objects, job("j", "q", 2, labels=labels))["j"]
+
+    assert (admission.state, victims(admission)) == ("Waiting", expected)
+
+
+@pytest.mark.parametrize(("name", "state"), [("default", "Unknown"), ("low", "Waiting")])
+def test_a_workload_shows_a_default_class_that_the_input_lacks(decide, name, state):
+    reference = {"group": GROUP, "kind": "WorkloadPriorityClass", "name": name}
+    holder = running("x", "q", "a", 4, priority=10, priorityClassRef=reference)
+
+    assert decide(queue("q", {"a": 4}, **WITHIN), holder, job("j", "q", 2))["j"].state == state
+
+
+@pytest.mark.parametrize(("priority", "expected"), [(-1, {"x"}), (0, set())])
+def test_a_job_that_must_borrow_preempts_in_its_own_queue(decide, priority, expected):
+    queues = *queue("q", {"a": 1}, cohortName="c", **WITHIN), *queue("p", {"a": 3}, cohortName="c")
+
+    decisions = decide([*queues], running("x", "q", "a", 4, priority=priority), job("j", "q", 2))
+
+    assert victims(decisions["j"]) == expected
+
+
+@pytest.mark.parametrize(("priority", "expected"), [(-1, {"own", "x"}), (0, set())])
+def test_a_full_queue_combines_own_victims_with_reclaimed_ones(decide, priority, expected):
+    objects = queue("q", {"a": 4}, **reclaiming(withinClusterQueue="LowerPriority"))
+    objects += queue("p", {"a": 0}, cohortName="c")
+    # The cohort is overcommitted, as after its quota was lowered.
+    objects += running("own", "q", "a", 4, priority=priority), running("x", "p", "a", 2)
+
+    assert victims(decide(objects, job("j", "q", 4))["j"]) == expected
+
+
+def test_a_flavor_that_borrows_comes_before_one_without_victims(decide):
+    fungibility = {"preference": "PreemptionOverBorrowing", "whenCanBorrow": "TryNextFlavor"}
+    objects = queue("q", {"a": 2, "b": 0}, cohortName="c", flavorFungibility=fungibility)
+    objects += queue("p", {"a": 0, "b": 2}, cohortName="c")
+
+    admission = decide(objects, running("x", "p", "a", 2), job("j", "q", 2))["j"]
+
+    assert admission.flavors == ("b",)
+
+
+@pytest.mark.parametrize(
+    ("reason", "expected"),
+    [
+        ("PendingEvaluation", {"x"}),
+        ("WaitingForPreemptedWorkloads", {"x"}),
+        ("WaitingForQuota", set()),
+    ],
+)
+def test_only_a_workload_that_kueue_has_turned_down_finds_no_victims(decide, reason, expected):
+    status = rejected("Kueue's words")
+    status["conditions"][0]["reason"] = reason
+    stored = running("x", "q", "a", 4, priority=-1), workload("j", "q", 2, status=status)
+
+    assert victims(decide(queue("q", {"a": 4}, **WITHIN), *stored)["j"]) == expected

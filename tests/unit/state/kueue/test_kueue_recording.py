@@ -7,14 +7,15 @@ from tests.support.harness import kueue_answers as answers
 from tests.support.reference.kueue_cases import ROUNDS, SETTINGS, generate, priority_classes
 
 
-def stored_workload(case, number, admitted):
+def stored_workload(case, number, admitted, roles):
     """Return the Workload of an earlier round's job. It is admitted with `admitted`, if given."""
     job = case.jobs[number]
-    names = [item["name"] for item in admitted] if admitted else "ab"
-    pod_sets = [
-        {"name": name, "count": count, "minCount": job.minimum, "template": {"spec": spec}}
-        for name, (count, spec) in zip(names, job.pod_sets, strict=False)
-    ]
+    names = "ab" if job.pod_sets[1:] else ["main"]
+    by_name = {
+        name: {"name": name, "count": count, "minCount": job.minimum, "template": {"spec": spec}}
+        for name, (count, spec) in zip(names, job.pod_sets, strict=True)
+    }
+    pod_sets = [by_name[name] for name in roles.get(job.name, names)]
     spec = {"queueName": job.queue, "priority": job.priority, "podSets": pod_sets}
     status = admitted and {
         "admission": {
@@ -56,13 +57,16 @@ def test_admission_and_flavors_agree_with_kueue(sample):
                 entry = record["admitted"].get(job.name, {"round": ROUNDS + 1})
                 if index < number:
                     admitted = entry["podSets"] if entry["round"] < number else None
-                    objects.append(stored_workload(case, index, admitted))
+                    objects.append(stored_workload(case, index, admitted, record.get("roles", {})))
                 if entry["round"] >= number:
                     assignments = entry["podSets"] if entry["round"] == number else ()
-                    expected[f"{case.namespace}/{job.name}"] = answers.real_outcome(assignments)
+                    expected[f"{case.namespace}/{job.name}"] = (
+                        job,
+                        answers.real_outcome(assignments),
+                    )
         predicted = answers.predicted_outcomes(json.dumps(objects).encode())
-        for key, outcome in expected.items():
-            if predicted.get(key) != outcome:
+        for key, (job, outcome) in expected.items():
+            if predicted.get(key) != outcome and not answers.is_undecided(job, predicted.get(key)):
                 disagreements.setdefault(
                     key.partition("/")[0], (number, key, predicted.get(key), outcome)
                 )

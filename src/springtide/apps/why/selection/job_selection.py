@@ -117,7 +117,7 @@ def new_jobs(decoded: DecodedInput, namespace: str) -> list[SelectedJob]:
             queued[pod.owner.kind, pod.namespace, pod.owner.name].append(pod)
         elif entry := owners.workload(pod):
             by_key[entry.key].append(pod)
-        elif group := pod.labels.get(kueue_keys.POD_GROUP_LABEL):
+        elif group := kueue_keys.pod_group(pod.labels, pod.annotations):
             queued[POD_GROUP, pod.namespace, group].append(pod)
         elif kueue_keys.QUEUE_LABEL in pod.labels:
             queued["Pod", pod.namespace, pod.name].append(pod)
@@ -255,7 +255,7 @@ def _matches(
 def _jobs_of(pod: Pod) -> Iterator[tuple[str, str]]:
     """Yield the kinds and names that a pod itself shows. Its Deployment may not have been read."""
     yield from ((POD_GROUP, link.name) for link in pod.gang_links)
-    if group := pod.labels.get(kueue_keys.POD_GROUP_LABEL):
+    if group := kueue_keys.pod_group(pod.labels, pod.annotations):
         yield POD_GROUP, group
     if job := marked_job(pod):
         yield job

@@ -1,5 +1,8 @@
 """Decodes Kueue's objects, in `v1beta2` and `v1beta1` alike.
 
-`schema` has the fields that are read. `queues`, `workloads` and `config` convert them, and `reader`
-collects an input's objects and works out what depends on a malformed one.
+Kueue serves only `v1beta2`, but older dumps and snapshots have `v1beta1`.
+
+`schema` has the fields that are read, and `gates` the feature gates. `queues`, `workloads` and
+`config` convert them, and `reader` collects an input's objects and works out what depends on a
+malformed one.
 """

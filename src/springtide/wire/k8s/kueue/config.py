@@ -1,14 +1,13 @@
 """Converts Kueue's Configuration."""
 
-from collections.abc import Mapping
 from typing import Final
 
 from springtide.base.durations import parse_duration_ns
 from springtide.model.kueue import KueueConfig, Transformation
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
-from springtide.wire.k8s.decode_cache import parse_resources
-from springtide.wire.k8s.kueue import schema
+from springtide.wire.k8s.decode_cache import decode_untyped, parse_resources
+from springtide.wire.k8s.kueue import gates, schema
 from springtide.wire.k8s.kueue.fields import decode_part, to_matcher
 
 # The integrations by their name in Kueue's Configuration. Other kinds are managed pod by pod.
@@ -24,23 +23,23 @@ FRAMEWORKS: Final = {
         if row.has_kueue_integration
     },
 }
-# Admission is modelled with these gates on, as they are by default.
-GATES: Final = frozenset(
-    {
-        "FlavorFungibility",
-        "HierarchicalCohorts",
-        "LendingLimit",
-        "LocalQueueDefaulting",
-        "PartialAdmission",
-        "PrioritySortingWithinCohort",
-        "ReclaimablePods",
-        "TopologyAwareScheduling",
-    }
-)
-# The gates for claims and for extended resources: in Kueue 0.17, and from 0.18 on.
-_OLD_CLAIMS, _OLD_EXTENDED = "DynamicResourceAllocation", "DRAExtendedResources"
-_CLAIMS, _EXTENDED = "KueueDRAIntegration", "KueueDRAIntegrationExtendedResource"
-DRA_GATES: Final = frozenset({_OLD_CLAIMS, _OLD_EXTENDED, _CLAIMS, _EXTENDED})
+# By section, the keys that are read or cannot change an admission.
+_KNOWN_KEYS: Final = {
+    "": """
+        apiVersion kind metadata admissionFairSharing clientConnection controller fairSharing
+        featureGates health inadmissibleWorkloadRequeuer integrations internalCertManagement
+        leaderElection managedJobsNamespaceSelector manageJobsWithoutQueueName metrics multiKueue
+        namespace objectRetentionPolicies pprofBindAddress resources tls visibilityServer
+        waitForPodsReady webhook
+    """,
+    "resources": "deviceClassMappings excludeResourcePrefixes quotaCheckStrategy transformations",
+    "integrations": "annotationKeysToCopy externalFrameworks frameworks labelKeysToCopy",
+    "fairSharing": "enable preemptionStrategies",
+    "waitForPodsReady": """
+        blockAdmission enable maxTimeoutOnWorkload recoveryTimeout requeuingStrategy timeout
+        unscheduledTimeout
+    """,
+}
 
 
 def merge_config(
@@ -65,10 +64,14 @@ def _to_config(data: bytes) -> KueueConfig:
     def is_enabled(section: schema.Switch | None) -> bool:
         return section is not None and (bool(section.enable) or not is_v1beta1)
 
-    wait = config.wait_for_pods_ready if is_enabled(config.wait_for_pods_ready) else None
+    switches = config.feature_gates
+    wait = config.wait_for_pods_ready
+    if switches.get(gates.NO_WAIT_FOR_PODS) or (is_v1beta1 and not is_enabled(wait)):
+        wait = None
+    elif wait is None:
+        wait = schema.WaitForPodsReady()
     requeuing = wait.requeuing_strategy if wait else None
     selector = config.managed_jobs_namespace_selector
-    disabled = sorted(name for name in GATES if not config.feature_gates.get(name, True))
     return KueueConfig(
         excluded_prefixes=config.resources.exclude_resource_prefixes,
         transformations={
@@ -80,22 +83,35 @@ def _to_config(data: bytes) -> KueueConfig:
             for i, item in enumerate(config.resources.transformations)
         },
         device_resources=_device_resources(config),
-        maps_extended=_maps_extended(config.feature_gates),
+        accepts_claims=switches.get(gates.CLAIMS, True),
+        maps_extended=switches.get(gates.CLAIMS, True)
+        and switches.get(gates.EXTENDED_RESOURCES, True),
+        gives_default_priority=switches.get(gates.DEFAULT_PRIORITY, True),
         ignores_undeclared=config.resources.quota_check_strategy == "IgnoreUndeclared",
         has_fair_sharing=is_enabled(config.fair_sharing),
         blocks_until_ready=wait is not None
         and (is_v1beta1 if wait.block_admission is None else wait.block_admission),
-        limits_recovery=_limits_recovery(wait) if wait else None,
+        limits_recovery=wait is not None and _limits_recovery(wait),
         requeues_by_creation=requeuing is not None and requeuing.timestamp == "Creation",
         manages_unlabelled=config.manage_jobs_without_queue_name,
         frameworks=frozenset(config.integrations.frameworks or ("batch/job",)),
         namespaces=None
         if selector is None
         else to_matcher(selector, "managedJobsNamespaceSelector"),
-        problem=f"Kueue runs without the feature gate {disabled[0]}, which is not modelled."
-        if disabled
-        else "",
+        problem=gates.unmodelled_gate(switches) or _unmodelled_key(data),
     )
+
+
+def _unmodelled_key(data: bytes) -> str:
+    """Return a sentence on the first key that may change what Kueue admits, or ''."""
+    document = decode_untyped(data)
+    for section, known in _KNOWN_KEYS.items():
+        values = (document.get(section) or {}) if section else document
+        for key in sorted(values.keys() - known.split()):
+            if values[key] is not None:
+                path = f"{section}.{key}" if section else key
+                return f"Kueue's Configuration sets {path}, which is not modelled."
+    return ""
 
 
 def _limits_recovery(wait: schema.WaitForPodsReady) -> bool:
@@ -108,19 +124,8 @@ def _limits_recovery(wait: schema.WaitForPodsReady) -> bool:
 
 
 def _device_resources(config: schema.Configuration) -> dict[str, str]:
-    """Mappings are taken to be in force unless their gate is off. A flag may have turned it on."""
-    gates = config.feature_gates
-    if not (gates.get(_CLAIMS, True) and gates.get(_OLD_CLAIMS, True)):
-        return {}
     return {
         name: "" if mapping.sources else mapping.name
         for mapping in config.resources.device_class_mappings
         for name in mapping.device_class_names
     }
-
-
-def _maps_extended(gates: Mapping[str, bool]) -> bool:
-    """The gate is off by default in Kueue 0.17, which its names reveal, and on from 0.19."""
-    if _OLD_CLAIMS in gates or _OLD_EXTENDED in gates:
-        return gates.get(_OLD_EXTENDED, False)
-    return gates.get(_EXTENDED, True)

@@ -17,7 +17,14 @@ from springtide.wire.k8s.schema import LabelSelector
 def decode_part[T](raw: msgspec.Raw | bytes, struct: type[T], path: str) -> T:
     """Decode a field; an absent one is empty."""
     decoder: msgspec.json.Decoder[T] = _decoder(struct)  # type: ignore[arg-type]
-    return decode_typed(raw if is_present(raw) else b"{}", decoder, path=path)
+    try:
+        return decode_typed(raw if is_present(raw) else b"{}", decoder, path=path)
+    except MalformedObjectError as error:
+        if not error.reason.startswith("unknown field"):
+            raise
+        # It may be a field of a newer Kueue, which is not to be removed.
+        reason = "unknown field, so its effect on admission is not predicted; check its spelling."
+        raise MalformedObjectError(error.field, reason) from error
 
 
 def to_amount(resource: str, value: Amount, path: str) -> int:

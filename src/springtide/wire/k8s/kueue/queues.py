@@ -2,10 +2,12 @@
 
 from collections.abc import Sequence
 
+from springtide.base.kueue_keys import QUEUE_ANNOTATIONS
 from springtide.base.resource_names import CPU
 from springtide.model import kueue
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.custom_objects import conditions_of
+from springtide.wire.k8s.decode_cache import is_present
 from springtide.wire.k8s.kueue import schema
 from springtide.wire.k8s.kueue.fields import decode_part, to_amount, to_matcher
 from springtide.wire.k8s.schema import CustomResource
@@ -50,6 +52,7 @@ def to_cluster_queue(obj: CustomResource) -> kueue.ClusterQueue:
         reserved=None if status.flavors_reservation is None else reserved,
         pending=status.pending_workloads,
         inactive=next((item.message or item.reason for item in inactive), ""),
+        unmodelled=_unmodelled(obj),
     )
 
 
@@ -59,6 +62,7 @@ def to_cohort(obj: CustomResource) -> kueue.Cohort:
         parent=spec.parent_name or spec.parent,
         weight=_weight(spec.fair_sharing),
         quotas=_quotas(spec.resource_groups),
+        unmodelled=_unmodelled(obj),
     )
 
 
@@ -97,6 +101,15 @@ def to_check(obj: CustomResource) -> kueue.AdmissionCheck:
     return kueue.AdmissionCheck(
         controller=spec.controller_name, is_active=is_active or not obj.metadata.uid
     )
+
+
+def _unmodelled(obj: CustomResource) -> str:
+    """Return what changes the rules of a ClusterQueue or Cohort from outside its spec, or ''."""
+    for key, neutral in QUEUE_ANNOTATIONS.items():
+        if obj.metadata.annotations.get(key, neutral) != neutral:
+            return f"the annotation {key}"
+    status = decode_part(obj.status, schema.QuotaStatus, "status")
+    return "status.effectiveQuotas" if is_present(status.effective_quotas) else ""
 
 
 def _weight(sharing: schema.FairSharing) -> float:

@@ -207,6 +207,8 @@ class KueueReader:
         """Return the ClusterQueue or Cohort whose quota a malformed object affects, or ''."""
         if item.resource.kind in {"ClusterQueue", "Cohort"}:
             return item.name
+        if item.resource.kind == "LocalQueue":
+            return self._queue_with_waiting(item)
         if item.resource.kind != "Workload":
             return ""
         key = namespace_of(item.resource.metadata), _text(item, "spec.queueName")
@@ -215,6 +217,15 @@ class KueueReader:
         if not name and local_queue:
             name = local_queue.cluster_queue
         return f"ClusterQueue/{name}" if name else ""
+
+    def _queue_with_waiting(self, local_queue: CustomObject) -> str:
+        """Return a LocalQueue's ClusterQueue if Workloads wait in it, which may take quota, or ''."""
+        metadata = local_queue.resource.metadata
+        waiting = {(w.namespace, w.queue) for _, w in self._workloads if not w.has_quota}
+        name = _text(local_queue, "spec.clusterQueue")
+        if name and (namespace_of(metadata), metadata.name) in waiting:
+            return f"ClusterQueue/{name}"
+        return ""
 
     def _ancestors(self, name: str) -> list[str]:
         """Return a ClusterQueue or Cohort and the cohorts above it, up to the limit."""

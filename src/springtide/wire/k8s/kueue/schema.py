@@ -1,6 +1,6 @@
 """The fields of Kueue's objects. Where the versions differ, both names are read."""
 
-from typing import Annotated, Literal
+from typing import Annotated, Final, Literal
 
 from msgspec import Meta, Raw
 
@@ -11,62 +11,68 @@ Name = Annotated[str, Meta(min_length=1)]
 Count = Annotated[int, Meta(ge=0, lt=2**31)]
 Amount = str | int | float
 StopPolicy = Literal["None", "Hold", "HoldAndDrain"]
+UNMODELLED: Final = frozenset(
+    {"concurrentAdmissionPolicy", "excludeDeviceClassNames", "partialPreemption", "priorityBoost"}
+)
+"""Fields of Kueue 0.21 that are left out here on purpose. A snapshot keeps them all the same."""
 
 
-class ResourceQuota(ApiStruct, frozen=True, forbid_unknown_fields=True):
+class Closed(ApiStruct, frozen=True, forbid_unknown_fields=True):
+    """A field that is not known here may change what Kueue admits."""
+
+
+class ResourceQuota(Closed, frozen=True):
     name: Name
     nominal_quota: Amount
     borrowing_limit: Amount | None = None
     lending_limit: Amount | None = None
 
 
-class FlavorQuotas(ApiStruct, frozen=True):
+class FlavorQuotas(Closed, frozen=True):
     name: Name
     resources: tuple[ResourceQuota, ...]
 
 
-class ResourceGroup(ApiStruct, frozen=True):
+class ResourceGroup(Closed, frozen=True):
     covered_resources: Annotated[tuple[Name, ...], Meta(min_length=1)]
     flavors: Annotated[tuple[FlavorQuotas, ...], Meta(min_length=1)]
 
 
-class FlavorFungibility(ApiStruct, frozen=True):
+class FlavorFungibility(Closed, frozen=True):
     when_can_borrow: Literal["MayStopSearch", "TryNextFlavor", "Borrow"] = "MayStopSearch"
     when_can_preempt: Literal["MayStopSearch", "TryNextFlavor", "Preempt"] = "TryNextFlavor"
     preference: Literal["BorrowingOverPreemption", "PreemptionOverBorrowing"] | None = None
 
 
-class BorrowWithinCohort(ApiStruct, frozen=True):
+class BorrowWithinCohort(Closed, frozen=True):
     policy: Literal["Never", "LowerPriority"] = "Never"
     max_priority_threshold: int | None = None
 
 
-class Preemption(ApiStruct, frozen=True):
+class Preemption(Closed, frozen=True):
     within_cluster_queue: Literal["Never", "LowerPriority", "LowerOrNewerEqualPriority"] = "Never"
     reclaim_within_cohort: Literal["Never", "LowerPriority", "Any"] = "Never"
     borrow_within_cohort: BorrowWithinCohort = BorrowWithinCohort()
 
 
-class CheckRule(ApiStruct, frozen=True):
+class CheckRule(Closed, frozen=True):
     name: Name
     on_flavors: tuple[str, ...] = ()
 
 
-class CheckStrategy(ApiStruct, frozen=True):
+class CheckStrategy(Closed, frozen=True):
     admission_checks: tuple[CheckRule, ...] = ()
 
 
-class AdmissionScope(ApiStruct, frozen=True):
-    admission_mode: str = ""
+class AdmissionScope(Closed, frozen=True):
+    admission_mode: Literal["UsageBasedAdmissionFairSharing", "NoAdmissionFairSharing", ""] = ""
 
 
-class FairSharing(ApiStruct, frozen=True):
+class FairSharing(Closed, frozen=True):
     weight: Amount = 1
 
 
-class ClusterQueueSpec(ApiStruct, frozen=True, forbid_unknown_fields=True):
-    """A field that is not known here may change what the queue admits."""
-
+class ClusterQueueSpec(Closed, frozen=True):
     cohort_name: str = ""
     cohort: str = ""
     resource_groups: tuple[ResourceGroup, ...] = ()
@@ -102,35 +108,44 @@ class ClusterQueueStatus(ApiStruct, frozen=True):
     fair_sharing: FairSharingStatus = FairSharingStatus()
 
 
-class CohortSpec(ApiStruct, frozen=True, forbid_unknown_fields=True):
+class QuotaStatus(ApiStruct, frozen=True):
+    """The quotas of a ClusterQueue or Cohort that an orchestrator puts in place of the spec's."""
+
+    effective_quotas: Raw = ABSENT
+
+
+class CohortSpec(Closed, frozen=True):
     parent_name: str = ""
     parent: str = ""
     resource_groups: tuple[ResourceGroup, ...] = ()
     fair_sharing: FairSharing = FairSharing()
 
 
-class LocalQueueSpec(ApiStruct, frozen=True):
+class LocalQueueSpec(Closed, frozen=True):
     cluster_queue: Name
     stop_policy: StopPolicy = "None"
+    fair_sharing: FairSharing = FairSharing()
 
 
-class FlavorSpec(ApiStruct, frozen=True):
+class FlavorSpec(Closed, frozen=True):
     node_labels: dict[str, str] = {}  # noqa: RUF012 - msgspec copies it
     node_taints: tuple[Taint, ...] = ()
     tolerations: tuple[Toleration, ...] = ()
     topology_name: str = ""
 
 
-class TopologyLevel(ApiStruct, frozen=True):
+class TopologyLevel(Closed, frozen=True):
     node_label: Name
 
 
-class TopologySpec(ApiStruct, frozen=True):
+class TopologySpec(Closed, frozen=True):
     levels: Annotated[tuple[TopologyLevel, ...], Meta(min_length=1)]
 
 
-class CheckSpec(ApiStruct, frozen=True):
+class CheckSpec(Closed, frozen=True):
     controller_name: Name
+    parameters: Raw = ABSENT
+    retry_delay_minutes: int = 0
 
 
 class PriorityClass(ApiStruct, frozen=True):
@@ -145,12 +160,32 @@ class PodSet(ApiStruct, frozen=True):
     topology_request: Raw = ABSENT
 
 
+class PriorityClassRef(ApiStruct, frozen=True):
+    kind: str = ""
+    name: str = ""
+
+
 class WorkloadSpec(ApiStruct, frozen=True):
     pod_sets: Annotated[tuple[PodSet, ...], Meta(min_length=1)]
     queue_name: str = ""
     priority: int = 0
     active: bool = True
     maximum_execution_time_seconds: Count | None = None
+    priority_class_ref: PriorityClassRef = PriorityClassRef()
+    preemption_gates: tuple[Raw, ...] = ()
+
+
+class KnownPodSet(PodSet, frozen=True, forbid_unknown_fields=True):
+    """A pod set without a field that may change its admission in an unknown way."""
+
+
+class KnownWorkloadSpec(WorkloadSpec, frozen=True, forbid_unknown_fields=True):
+    """The same for a Workload. The fields that are added here cannot change an admission."""
+
+    pod_sets: Annotated[tuple[KnownPodSet, ...], Meta(min_length=1)]
+    priority_class_name: str = ""
+    priority_class_source: str = ""
+    wait_for_pods_ready: Raw = ABSENT
 
 
 class PodSetAssignment(ApiStruct, frozen=True):
@@ -197,7 +232,7 @@ class WorkloadStatus(ApiStruct, frozen=True):
     accumulated_past_exexcution_time_seconds: Count = 0  # So v1beta1 spells it.
 
 
-class Transformation(ApiStruct, frozen=True):
+class Transformation(Closed, frozen=True):
     input: Name
     strategy: Literal["Retain", "Replace"] = "Retain"
     multiply_by: str = ""
@@ -208,7 +243,7 @@ class DeviceSource(ApiStruct, frozen=True):
     """A counter or a capacity of the devices, which is charged instead of their number."""
 
 
-class DeviceClassMapping(ApiStruct, frozen=True):
+class DeviceClassMapping(Closed, frozen=True):
     name: Name
     device_class_names: tuple[str, ...] = ()
     sources: tuple[DeviceSource, ...] = ()
@@ -218,7 +253,7 @@ class ResourcesConfig(ApiStruct, frozen=True):
     device_class_mappings: tuple[DeviceClassMapping, ...] = ()
     exclude_resource_prefixes: tuple[str, ...] = ()
     transformations: tuple[Transformation, ...] = ()
-    quota_check_strategy: str = ""
+    quota_check_strategy: Literal["BlockUndeclared", "IgnoreUndeclared", ""] = ""
 
 
 class Switch(ApiStruct, frozen=True):

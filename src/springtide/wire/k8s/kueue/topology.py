@@ -63,6 +63,14 @@ class TopologyRequest(ApiStruct, frozen=True):
         )
 
 
+class KnownTopologyRequest(TopologyRequest, frozen=True, forbid_unknown_fields=True):
+    """A request without an unknown field. The fields that are added here only order the pods."""
+
+    pod_index_label: str = ""
+    sub_group_index_label: str = ""
+    sub_group_count: int = 0
+
+
 class _Roots(ApiStruct, frozen=True):
     prefix: str = ""
     suffix: str = ""

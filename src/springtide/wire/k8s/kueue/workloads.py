@@ -1,7 +1,7 @@
 """Converts Workloads, and turns those whose job cannot be expanded into missing pods."""
 
 from collections import defaultdict
-from collections.abc import Hashable, Mapping
+from collections.abc import Hashable, Mapping, Sequence
 from contextlib import suppress
 from functools import cache
 from typing import Final, NamedTuple
@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from springtide.base.kueue_keys import GROUP
+from springtide.base.kueue_keys import DEFAULT_PRIORITY_CLASS, GATED_BY, GROUP, TOPOLOGY_SPREADING
 from springtide.model import kueue
 from springtide.model.pod import PodSpec
 from springtide.model.resources import AmountList, amount_list
@@ -22,17 +22,17 @@ from springtide.wire.k8s.custom_objects import CustomObject
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_untyped, is_present
 from springtide.wire.k8s.kueue import schema
 from springtide.wire.k8s.kueue.fields import decode_part
-from springtide.wire.k8s.kueue.topology import TopologyRequest
+from springtide.wire.k8s.kueue.topology import KnownTopologyRequest, TopologyRequest
 from springtide.wire.k8s.limit_ranges import LimitRule
 from springtide.wire.k8s.pod_admission.limit_ranger import apply_limit_defaults
 from springtide.wire.k8s.pod_affinity import merge_label_keys
-from springtide.wire.k8s.pod_defaults import apply_request_defaults
 from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.schema import Condition, Metadata, OwnerReference, PodTemplate
 from springtide.wire.k8s.workloads import REPLICAS_MAX, WorkloadEntry, WorkloadKey, namespace_of
 
-_GATED_BY: Final = f"{GROUP}/admission-gated-by"
 _REPLACES: Final = f"{GROUP}/workload-slice-replacement-for"
+_PREEMPTING: Final = "Pending the preemption of"
+_DEFAULT_CLASS: Final = schema.PriorityClassRef("WorkloadPriorityClass", DEFAULT_PRIORITY_CLASS)
 _CONTAINER_LISTS: Final = ("containers", "initContainers")
 _INVOCATION: Final = ("command", "args", "env")
 
@@ -72,7 +72,7 @@ class WorkloadConverter:
         if "Finished" in met:
             return None
         unmet = {entry.type: entry for entry in status.conditions if entry.status == "False"}
-        spec = decode_part(item.resource.spec, schema.WorkloadSpec, "spec")
+        spec, unmodelled = _read_spec(item.resource.spec)
         namespace, job = namespace_of(metadata), job_of(metadata)
         # Only the namespaces with LimitRanges differ in what a template requests.
         scope = namespace if namespace in self._limit_ranges else ""
@@ -86,7 +86,9 @@ class WorkloadConverter:
         )
         if len({entry.name for entry in pod_sets}) < len(pod_sets):
             raise MalformedObjectError("spec.podSets", "two have the same name; rename one.")
-        rejection = unmet.get("QuotaReserved") or unmet.get("Admitted")
+        if status.admission is None:
+            unmodelled = unmodelled or _unmodelled_request(spec, templates)
+        rejection = _rejection(unmet)
         evicted = met.get("Evicted")
         queued, may_be_queued = self._queue_times(metadata.creation_timestamp or "", evicted)
         return kueue.Workload(
@@ -101,8 +103,11 @@ class WorkloadConverter:
             job_kind=job.kind,
             owner_uids=(job.uid, *(owner.uid for owner in metadata.owner_references)),
             is_active=spec.active,
-            hold=_hold(metadata, status, unmet),
+            hold=_hold(metadata, status, met, unmet),
             message=(rejection.message or rejection.reason) if rejection else "",
+            is_preempting=rejection is not None and _is_preempting(rejection),
+            has_default_class=spec.priority_class_ref == _DEFAULT_CLASS,
+            unmodelled=unmodelled,
             cluster_queue=status.admission.cluster_queue if status.admission else "",
             assignments=self._assignments(spec, status.admission, pod_sets)
             if status.admission
@@ -184,12 +189,9 @@ class WorkloadConverter:
         template = decode_part(data, PodTemplate, path)
         if not template.spec.containers:
             raise MalformedObjectError(f"{path}.spec.containers", "there is no container; add one.")
-        # Unlike the API server, Kueue prefers a LimitRange's default request to a container's limit.
-        written = to_spec(template.spec, self._cache, path=f"{path}.spec")
-        ranges = self._limit_ranges.get(namespace, {})
-        charged = apply_request_defaults(apply_limit_defaults(written, ranges))
-        runtime = self._runtimes.get(template.spec.runtime_class_name)
         pod_spec = to_spec(template.spec, self._cache, path=f"{path}.spec", is_manifest=True)
+        charged = apply_limit_defaults(pod_spec, self._limit_ranges.get(namespace, {}))
+        runtime = self._runtimes.get(template.spec.runtime_class_name)
         return _Template(
             WorkloadRole(count=0, template=template, path=path, raw=msgspec.Raw(data)),
             merge_label_keys(pod_spec, template.metadata.labels),
@@ -230,6 +232,43 @@ class WorkloadConverter:
                 )
             )
         return tuple(assignments)
+
+
+def _read_spec(raw: msgspec.Raw) -> tuple[schema.WorkloadSpec, str]:
+    """Return a spec, and the path of a field that is not known. Its quota counts in any case."""
+    try:
+        return decode_part(raw, schema.KnownWorkloadSpec, "spec"), ""
+    except MalformedObjectError as error:
+        return decode_part(raw, schema.WorkloadSpec, "spec"), error.field
+
+
+def _unmodelled_request(spec: schema.WorkloadSpec, templates: Sequence[_Template]) -> str:
+    """Return the path of what a waiting Workload asks for beyond the model, or ''."""
+    if spec.preemption_gates:
+        return "spec.preemptionGates"
+    for index, (entry, template) in enumerate(zip(spec.pod_sets, templates, strict=True)):
+        if TOPOLOGY_SPREADING in template.role.template.metadata.annotations:
+            return f"the annotation {TOPOLOGY_SPREADING}"
+        if is_present(entry.topology_request):
+            path = f"spec.podSets[{index}].topologyRequest"
+            try:
+                decode_part(entry.topology_request, KnownTopologyRequest, path)
+            except MalformedObjectError as error:
+                return error.field
+    return ""
+
+
+def _rejection(unmet: Mapping[str, Condition]) -> Condition | None:
+    """Return the condition in which Kueue says why it has not admitted a Workload that it tried."""
+    condition = unmet.get("QuotaReserved") or unmet.get("Admitted")
+    if condition is None or condition.reason == "PendingEvaluation":
+        return None
+    return condition
+
+
+def _is_preempting(rejection: Condition) -> bool:
+    # The reason is only `Pending` without the gate UnadmittedWorkloadsObservability.
+    return rejection.reason == "WaitingForPreemptedWorkloads" or _PREEMPTING in rejection.message
 
 
 def _since(condition: Condition | None) -> str:
@@ -287,9 +326,19 @@ def _json(raw: msgspec.Raw) -> bytes:
     return bytes(raw) if is_present(raw) else b""
 
 
-def _hold(metadata: Metadata, status: schema.WorkloadStatus, unmet: Mapping[str, Condition]) -> str:
-    if gate := metadata.annotations.get(_GATED_BY):
+def _hold(
+    metadata: Metadata,
+    status: schema.WorkloadStatus,
+    met: Mapping[str, Condition],
+    unmet: Mapping[str, Condition],
+) -> str:
+    """Return why Kueue leaves a Workload out of its queue, as `IsAdmissible` and the backoff do."""
+    if gate := metadata.annotations.get(GATED_BY):
         return f"its admission is gated by {gate}"
+    if status.admission is None and metadata.deletion_timestamp:
+        return "its Workload is being deleted"
+    if status.admission is None and "WaitingForReplacementPods" in met:
+        return "its group waits for new pods"
     if status.requeue_state.requeue_at and "Requeued" in unmet:
         return f"it is queued again at {status.requeue_state.requeue_at}"
     if "Requeued" in unmet and unmet["Requeued"].reason in {"PodsReadyTimeout", "AdmissionCheck"}:
