@@ -193,8 +193,8 @@ addons: controlplane ## Build kwok, Karpenter and Cluster API into the user's ca
 	@$(BIN)/python -m tools.addons.build
 
 .PHONY: operators
-operators: controlplane ## Build Kueue, JobSet, LeaderWorkerSet and KubeRay into the user's cache (needs Go)
-	@$(BIN)/python -m tools.addons.build kueue jobset lws kuberay
+operators: controlplane ## Build JobSet, LeaderWorkerSet and KubeRay into the user's cache (needs Go)
+	@$(BIN)/python -m tools.addons.build jobset lws kuberay
 
 .PHONY: keda
 keda: controlplane ## Build KEDA into the user's cache (needs Go)

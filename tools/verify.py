@@ -9,7 +9,7 @@ misspelt ones. A third of them are for the real JobSet, LeaderWorkerSet and Kube
 With --karpenter, the real Karpenter of `make addons` decides on the scale-ups of jobs, and with
 --consolidation it consolidates the clusters on which `consolidate` has run.
 With --lives, real operators start workloads, and `why` is asked about each moment of their lives.
-Both that and --manifests need `make operators`.
+Both that and --manifests need `make operators`, and --lives needs Kueue in $KUEUE.
 Needs `make controlplane kubectl`. docs/development/verification.md describes the method.
 """
 

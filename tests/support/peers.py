@@ -9,6 +9,7 @@ PEERS = {
     "patched_autoscaler": ("CLUSTER_AUTOSCALER_WITH_EXTENDERS",),
     "externalgrpc": ("EXTERNALGRPC_SERVER",),
     "volcano": ("VOLCANO_SCHEDULER", "VOLCANO_CONTROLLER_MANAGER", "VOLCANO_CRDS"),
+    "kueue": ("KUEUE",),
     "kubeflow": ("TRAINING_OPERATOR", "MPI_OPERATOR", "KUBEFLOW_CRDS"),
     "cert_manager": ("CERT_MANAGER",),
 }

@@ -1,8 +1,8 @@
 """Build kwok, Karpenter and Cluster API, or those named as arguments, into the user's cache.
 
-Kueue, KEDA (keda, keda-adapter) and the operators (jobset, lws, kuberay) are built only if they are
+KEDA (keda, keda-adapter) and the operators (jobset, lws, kuberay) are built only if they are
 named, because they take much longer. They need other Kubernetes libraries, so the Go modules in
-`kueue/`, `keda/` and `operators/` pin them, and the adjacent one pins the others. Each gets a
+`keda/` and `operators/` pin them, and the adjacent one pins the others. Each gets a
 directory with its binary and its own manifests.
 Run as `python -m tools.addons.build`.
 """
@@ -27,11 +27,6 @@ ADDONS = {
     ),
     "karpenter": ("kwok", "pkg/apis/crds/*.yaml", "kwok/apis/crds/*.yaml"),
     "cluster-api": ("core", "core/config/crd/bases/*.yaml"),
-    "kueue": (
-        "cmd/kueue",
-        "config/components/crd/bases/*.yaml",
-        "config/components/webhook/manifests.yaml",
-    ),
     "jobset": (
         "",
         "config/components/crd/bases/*.yaml",
@@ -50,10 +45,6 @@ KEDA = ("keda", "keda-adapter")
 MODULE_PATHS = {
     "kuberay": "github.com/ray-project/kuberay/ray-operator",
     **dict.fromkeys(KEDA, "github.com/kedacore/keda/v2"),
-}
-# Manifests of other modules, as the module and a pattern.
-DEPENDENCY_MANIFESTS = {
-    "kueue": (("k8s.io/autoscaler/cluster-autoscaler/apis", "config/crd/*.yaml"),),
 }
 
 
@@ -84,9 +75,9 @@ def build(name: str) -> None:
 
 
 def copy_manifests(name: str, folder: Path) -> None:
-    own = ((module_path(name), pattern) for pattern in ADDONS[name][1:])
-    for module, pattern in (*own, *DEPENDENCY_MANIFESTS.get(name, ())):
-        for manifest in Path(go(name, "list", "-m", "-f={{.Dir}}", module).strip()).glob(pattern):
+    source = Path(go(name, "list", "-m", "-f={{.Dir}}", module_path(name)).strip())
+    for pattern in ADDONS[name][1:]:
+        for manifest in source.glob(pattern):
             shutil.copyfile(manifest, folder / manifest.name)
 
 
@@ -99,7 +90,7 @@ def module_dir(name: str) -> Path:
         return MODULE / "operators"
     if name in KEDA:
         return MODULE / "keda"
-    return MODULE / name if (MODULE / name).is_dir() else MODULE
+    return MODULE
 
 
 def go(name: str, *arguments: str) -> str:

@@ -24,6 +24,7 @@ def test_churn_runs_every_pod_without_useless_nodes_or_evictions(seed, tmp_path)
 
 
 @pytest.mark.soak
+@pytest.mark.kueue
 @pytest.mark.parametrize("seed", SEEDS_WITH_KUEUE)
 @pytest.mark.parametrize("queue", ["", GUIDED], ids=["mixed", GUIDED])
 def test_churn_with_kueue_a_buffer_and_a_failing_group_keeps_every_promise(seed, queue, tmp_path):

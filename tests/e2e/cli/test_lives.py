@@ -4,13 +4,13 @@ import pytest
 
 from tests.e2e.support.autoscaler.addons import addon
 from tools import verify
-from tools.verification.lives.runner import ADDONS
+from tools.addons.build import OPERATORS
 
-pytestmark = [pytest.mark.operators, pytest.mark.usefixtures("programs")]
+pytestmark = [pytest.mark.kueue, pytest.mark.operators, pytest.mark.usefixtures("programs")]
 
 
 def run(seed, numbers, output):
-    for name in ADDONS:
+    for name in OPERATORS:
         addon(name)
     selection = [f"--case={number}" for number in numbers]
     return verify.main(["--lives", f"--seed={seed}", *selection, f"--output={output}"])

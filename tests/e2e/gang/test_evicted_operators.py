@@ -14,6 +14,7 @@ from tests.e2e.support.operators import start_kuberay, start_operator
 from tests.e2e.support.peak_pools import OPTIONS, peak_bed
 from tests.e2e.support.volcano_cluster import GPU
 from tests.support.harness.polling import consistently, eventually
+from tests.support.peers import unset_variables
 from tools.verification.lives.dashboard import running_dashboard
 
 pytestmark = [pytest.mark.e2e, pytest.mark.operators, pytest.mark.timeout(400)]
@@ -31,9 +32,9 @@ def bed(planes, tmp_path_factory):
         plane.stop("kube-controller-manager")
         start_operator(plane, "jobset")
         start_kuberay(plane, dashboard)
-        start_kueue(
-            plane, is_lean=True, integrations={"frameworks": ["batch/job"]}, adapt_webhook=_of_jobs
-        )
+        if not unset_variables("kueue"):
+            integrations = {"frameworks": ["batch/job"]}
+            start_kueue(plane, is_lean=True, integrations=integrations, adapt_webhook=_of_jobs)
         plane.start("kube-controller-manager")
         with peak_bed(plane, tmp_path_factory.mktemp("bed")) as running:
             yield running
@@ -98,6 +99,7 @@ def test_a_job_set_survives_without_a_restart(pool, exit_code):
     assert not pool.warnings()
 
 
+@pytest.mark.kueue
 def test_a_job_that_kueue_has_admitted_survives(pool):
     def create(kind, spec, scope=""):
         body = {"apiVersion": KUEUE, "kind": kind, "metadata": {"name": pool.name}, "spec": spec}

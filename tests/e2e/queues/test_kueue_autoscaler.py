@@ -11,7 +11,7 @@ from tests.support.builders.kueue import GPU, GROUP, flavor, job, queue, templat
 from tests.support.builders.node_groups import node_group, node_groups
 from tests.support.harness.polling import consistently, eventually
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.kueue, pytest.mark.timeout(600)]
 
 
 def gpu_group(pool):

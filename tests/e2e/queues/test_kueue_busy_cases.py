@@ -23,7 +23,7 @@ from tests.support.harness import busy_answers as answers
 from tests.support.harness.polling import eventually
 from tests.support.reference.busy_queues import GPU, BusyCluster, shared_objects
 
-pytestmark = pytest.mark.timeout(1500)
+pytestmark = [pytest.mark.kueue, pytest.mark.timeout(1500)]
 
 ROUNDS = 8
 FULL = 0.8

@@ -23,7 +23,7 @@ from tests.support.harness import kueue_answers as answers
 from tests.support.harness.polling import eventually
 from tests.support.reference.kueue_cases import ROUNDS, SETTINGS, generate, priority_classes
 
-pytestmark = pytest.mark.timeout(900)
+pytestmark = [pytest.mark.kueue, pytest.mark.timeout(900)]
 
 CASES, CASES_WITH_NODES, BATCH = 500, 50, 150
 BATCHES = [
@@ -131,6 +131,16 @@ def settle(plane, jobs, has_nodes):
     pytest.fail("Kueue and the scheduler have not settled.")
 
 
+def group_roles(plane):
+    """Return the order of the pod sets of each group of pods, by namespace and name."""
+    roles = defaultdict(dict)
+    for workload in items(plane, f"{API}/workloads"):
+        metadata, pod_sets = workload["metadata"], workload["spec"]["podSets"]
+        if len(pod_sets) > 1:
+            roles[metadata["namespace"]][metadata["name"]] = [item["name"] for item in pod_sets]
+    return roles
+
+
 def predict(plane, manifests, has_nodes, capsys):
     """Return each job's outcome, and the number of its pods that `plan` says start now."""
     lists = [plane.request("GET", path) for path in DUMPED]
@@ -169,7 +179,9 @@ def test_plan_agrees_with_kueue_and_the_scheduler(plane, seeds, has_nodes, capsy
                 real = answers.real_outcome(assignments[key])
                 if real:
                     admitted[case.seed][job.name] = {"round": number, "podSets": assignments[key]}
-                if predicted.get(key) != real:
+                if answers.is_undecided(job, predicted.get(key)):
+                    counts["undecided"] += 1
+                elif predicted.get(key) != real:
                     disagreements[case.seed].append((number, key, predicted.get(key), real))
                 is_starting = 0 < starting[key] == sum(predicted.get(key, {}).values())
                 if is_starting and bound[key] < starting[key]:
@@ -178,8 +190,14 @@ def test_plan_agrees_with_kueue_and_the_scheduler(plane, seeds, has_nodes, capsy
                 counts["without room"] += has_nodes and bound[key] < sum(real.values())
 
     if os.environ.get("SPRINGTIDE_REGENERATE"):
+        roles = group_roles(plane)
         records = {
-            c.seed: {"seed": c.seed, "digest": c.digest, "admitted": admitted[c.seed]}
+            c.seed: {
+                "seed": c.seed,
+                "digest": c.digest,
+                "admitted": admitted[c.seed],
+                "roles": roles[c.namespace],
+            }
             for c in cases
         }
         answers.write_recording(answers.read_recording() | records)

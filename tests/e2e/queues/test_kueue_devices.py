@@ -87,6 +87,7 @@ def judged(plane, manifest, capsys):
     return item["verdict"]
 
 
+@pytest.mark.kueue
 def test_why_agrees_with_kueue_on_a_claim_and_on_a_backed_job(plane, capsys):
     start_kueue(plane, is_lean=True, **SETTINGS)
     for obj in (flavor("a"), *queue("q", {}, resourceGroups=resource_groups({"a": 5}, "gpus"))):

@@ -15,7 +15,7 @@ from tests.support.builders.kueue import GROUP, flavor, job, kueue_object, queue
 from tests.support.builders.node_groups import device_profile, node_group, node_groups
 from tests.support.harness.polling import eventually
 
-pytestmark = pytest.mark.timeout(600)
+pytestmark = [pytest.mark.kueue, pytest.mark.timeout(600)]
 
 PODS = "/api/v1/namespaces/ml/pods"
 JOBS = "/apis/batch/v1/namespaces/ml/jobs"

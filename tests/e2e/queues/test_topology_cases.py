@@ -150,6 +150,7 @@ def test_kube_scheduler_starts_the_pod_groups_that_plan_predicts(programs, tmp_p
         judge(plane, cases, start)
 
 
+@pytest.mark.kueue
 def test_kueue_starts_the_jobs_that_plan_predicts(programs, tmp_path, judge):
     cases = [topology_cases.kueue_case(seed) for seed in range(100)]
     options = PlaneOptions(

@@ -2,8 +2,10 @@
 
 import base64
 import json
+import os
 from datetime import UTC, datetime
 from ipaddress import ip_address
+from pathlib import Path
 
 import yaml
 from cryptography import x509
@@ -11,10 +13,10 @@ from cryptography.hazmat.primitives import hashes
 from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
-from tests.e2e.support.autoscaler.addons import CRDS, addon
+from tests.e2e.support.autoscaler.addons import CRDS
 from tests.e2e.support.autoscaler.sandbox import is_ready
 from tests.e2e.support.controlplane import START_S
-from tests.e2e.support.webhooks import client_config, register_webhooks
+from tests.e2e.support.webhooks import register_webhooks
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
@@ -33,22 +35,22 @@ _PATHS = {
 
 
 def start_kueue(plane, *, with_provisioning=False, is_lean=False, adapt_webhook=None, **settings):
-    """Start Kueue for Jobs and pods, or skip. `settings` are fields of its Configuration.
+    """Start Kueue for Jobs and pods. `settings` are fields of its Configuration.
 
     `with_provisioning` installs the ProvisioningRequest CRD, which Kueue looks for only at its start.
-    `is_lean` saves the API server most of its work: it serves only the stored version, and does not
-    validate the pod templates of Workloads. The Configuration is also stored in the ConfigMap that an installation has.
+    `is_lean` saves the API server most of its work: it does not validate the pod templates of
+    Workloads. The Configuration is also stored in the ConfigMap that an installation has.
     `adapt_webhook` is the `adapt` of `register_webhooks`.
     """
-    program, manifests = addon("kueue")
+    folder = Path(os.environ["KUEUE"])
+    program, manifests = str(folder / "kueue"), sorted(folder.glob("*.yaml"))
     port, probe = free_port(), f"127.0.0.1:{free_port()}"
     plane.create(_PATHS["Namespace"], {"metadata": {"name": NAMESPACE}})
     authority = _write_certificates(plane)
-    converter = client_config(port, authority, "/convert")
     for file in manifests:
         if file.name.startswith(GROUP) or (with_provisioning and "provisioningreq" in file.name):
             crd = yaml.load(file.read_bytes(), yaml.CSafeLoader)
-            _install_crd(plane, _lean(crd) if is_lean else crd, converter)
+            _install_crd(plane, _lean(crd) if is_lean else crd)
     config = json.dumps(
         {
             "apiVersion": f"config.{GROUP}/v1beta2",
@@ -140,7 +142,7 @@ def _write_certificates(plane):
 
 
 def _lean(crd):
-    (version,) = crd["spec"]["versions"] = [v for v in crd["spec"]["versions"] if v["storage"]]
+    (version,) = [v for v in crd["spec"]["versions"] if v["storage"]]
     if crd["spec"]["names"]["kind"] == "Workload":
         spec = version["schema"]["openAPIV3Schema"]["properties"]["spec"]["properties"]
         template = spec["podSets"]["items"]["properties"]["template"]["properties"]
@@ -152,12 +154,7 @@ def _lean(crd):
     return crd
 
 
-def _install_crd(plane, crd, converter):
-    if crd["spec"]["names"]["kind"] in {
-        "LocalQueue", "ClusterQueue", "Workload", "Cohort", "MultiKueueCluster",
-    }:  # fmt: skip
-        webhook = {"clientConfig": converter, "conversionReviewVersions": ["v1"]}
-        crd["spec"]["conversion"] = {"strategy": "Webhook", "webhook": webhook}
+def _install_crd(plane, crd):
     plane.create(CRDS, crd)
     eventually(
         lambda: plane.request("GET", f"{CRDS}/{crd['metadata']['name']}")["status"]["conditions"],

@@ -6,7 +6,7 @@ from tests.e2e.support.endpoints import never_fewer_endpoints
 from tests.e2e.support.team_pools import TeamPool, team_bed
 from tests.support.harness.polling import consistently, eventually
 
-pytestmark = [pytest.mark.e2e, pytest.mark.operators, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.e2e, pytest.mark.kueue, pytest.mark.operators, pytest.mark.timeout(600)]
 
 
 @pytest.fixture

@@ -21,7 +21,7 @@ from tests.e2e.support.team_pools import (
 from tests.support.fakes.kubernetes.behavior import STOP_S
 from tests.support.harness.polling import consistently, eventually
 
-pytestmark = [pytest.mark.e2e, pytest.mark.operators, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.e2e, pytest.mark.kueue, pytest.mark.operators, pytest.mark.timeout(600)]
 
 FAIR_SHARES = {0: [(0, 0)], 1: [(16, 0)], 2: [(16, 16), (32, 0)], 3: [(32, 16)]}
 """The GPUs of teams A and B at weights of 2 to 1, by the number of jobs that fit.

@@ -12,7 +12,7 @@ from tests.e2e.support.kueue import API, collection, start_kueue
 from tests.support.builders import manifests
 from tests.support.builders.kueue import GPU, flavor, job, queue
 
-pytestmark = [pytest.mark.operators, pytest.mark.timeout(600)]
+pytestmark = [pytest.mark.kueue, pytest.mark.timeout(600)]
 
 
 def test_suspended_job_waits_for_quota_and_then_counts_as_usage(planes, page, serve, capsys):

@@ -14,6 +14,7 @@ from multiprocessing import get_context
 from pathlib import Path
 from statistics import median
 
+from tests.support.peers import unset_variables
 from tools.addons.build import OPERATORS, addon_dir
 from tools.verification.api import ApiError
 from tools.verification.lives import checker, recording
@@ -24,7 +25,6 @@ from tools.verification.lives.testbed import Testbed, running_testbed
 from tools.verification.lives.waiter import WaitResult
 from tools.verification.runner import Options
 
-ADDONS = ("kueue", *OPERATORS)
 LIVES_AT_ONCE = 16
 TICK_S = 0.05
 JUDGE_NICENESS = 10
@@ -55,8 +55,10 @@ class Outcome:
 
 def run(options: Options, numbers: Sequence[int]) -> int:
     """Lead and judge the lives with these numbers, and return the exit code."""
-    if not all(addon_dir(name).exists() for name in ADDONS):
-        sys.exit("Kueue or an operator is missing: run `make operators`.")
+    if not all(addon_dir(name).exists() for name in OPERATORS):
+        sys.exit("An operator is missing: run `make operators`.")
+    if unset_variables("kueue"):
+        sys.exit("Kueue is missing: set KUEUE, as tools/controlplane/README.md describes.")
     start_s, output = time.monotonic(), options.output
     recordings = output / "recordings"
     recordings.mkdir(parents=True, exist_ok=True)
