@@ -74,6 +74,7 @@ class Ledger:
     `namespaces` (labels by namespace) and `quotas` before any query or holding.
 
     - `added_at`: the change log position at which each row's node was set.
+    - `kubernetes_minor`: the version of the newest node so far. See `kubernetes_version`.
     - `is_template`: rows that copy a node group's template under another name.
     - `vacant`: rows whose node was removed and that can be reused.
     - `names_version`: a counter of changes to the mapping of names to rows.
@@ -96,6 +97,7 @@ class Ledger:
         self.hostnames: list[str | None] = []
         self.added_at: Int64 = np.zeros(INITIAL_ROWS, np.int64)
         self.last_added_at = 0
+        self.kubernetes_minor = 0
         self.unschedulable: Bool = np.zeros(INITIAL_ROWS, np.bool_)
         self.is_template: Bool = np.zeros(INITIAL_ROWS, np.bool_)
         self.taintset: Int32 = np.zeros(INITIAL_ROWS, np.int32)
@@ -188,6 +190,8 @@ class Ledger:
             self.names_version += 1
         self.names[row] = name or node.name
         self.nodes[row] = node
+        if node.kubelet_minor > self.kubernetes_minor:  # noqa: PLR1730 - saves a call for each node
+            self.kubernetes_minor = node.kubelet_minor
         self.hostnames[row] = name or label
         self.hostname[row] = self.known_hostnames.code(name or label)
         self.added_at[row] = self.last_added_at = self.changes.position

@@ -23,7 +23,7 @@ class Node(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     `ready_since` is the transition time of a true Ready condition. `images` is populated only when
     decoding for scoring. `device_slices` is used for template nodes; the DRA devices of real nodes
-    are in the cluster's ResourceSlices.
+    are in the cluster's ResourceSlices. `kubelet_minor` is 38 for Kubernetes 1.38, and 0 if unknown.
     """
 
     name: str
@@ -42,6 +42,7 @@ class Node(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     device_slices: tuple[ResourceSlice, ...] = ()
     images: tuple[NodeImage, ...] = ()
     internal_ip: str = ""
+    kubelet_minor: int = 0
 
     @property
     def is_ready(self) -> bool:

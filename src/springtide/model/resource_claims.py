@@ -17,6 +17,7 @@ from springtide.model.resource_slices import (
     PoolName,
     Quantities,
     ResourceSlice,
+    SliceDevice,
     TaintRule,
 )
 
@@ -110,10 +111,11 @@ class ClaimAllocation(msgspec.Struct, frozen=True):
 
 
 class ClaimContent(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
-    """The hashable spec of a claim or template."""
+    """The hashable spec of a claim or template. With `unknown_fields`, no pod can use the claim."""
 
     requests: tuple[ClaimRequest, ...] = ()
     constraints: tuple[DeviceConstraint, ...] = ()
+    unknown_fields: tuple[str, ...] = ()
 
 
 NO_CONTENT: Final = ClaimContent()
@@ -178,6 +180,16 @@ class DraObjects(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     @property
     def is_empty(self) -> bool:
         return not (self.claims or self.templates or self.classes or self.slices)
+
+    @cached_property
+    def has_unknown_fields(self) -> bool:
+        """Return whether any object has a field that Springtide does not know."""
+        records: list[ClaimContent | DeviceClass | ResourceSlice | SliceDevice | TaintRule] = []
+        records += [item.content for item in self.claims.values()]
+        records += [item.content for item in self.templates.values()]
+        records += [*self.classes.values(), *self.taint_rules.values(), *self.slices.values()]
+        records += [device for item in self.slices.values() for device in item.devices]
+        return bool([record for record in records if record.unknown_fields])
 
     @cached_property
     def largest_slices(self) -> Mapping[str, int]:

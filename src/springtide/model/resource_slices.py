@@ -1,19 +1,25 @@
 """DRA ResourceSlices, DeviceClasses and DeviceTaintRules (`resource.k8s.io`).
 
-Only the fields used for allocation are kept; list attributes are not. Attribute names are qualified
-as `domain/name`, and capacity names are as written. A slice's devices are available to the nodes in
-its scope, or in each device's own scope if `is_per_device`.
+Only the fields used for allocation are kept. Attribute names are qualified as `domain/name`, and
+capacity names are as written. A slice's devices are available to the nodes in its scope, or in each
+device's own scope if `is_per_device`.
+
+`unknown_fields` are the paths of the fields that an object has and Springtide does not know. They
+may change any rule, so nothing that depends on such an object is ever allocated.
 """
 
 from collections.abc import Mapping
-from typing import TypeAlias
+from typing import Final, TypeAlias
 
 import msgspec
 
 from springtide.base.errors import SpringtideError
+from springtide.base.patterns import lazy_pattern
 from springtide.base.quantity import Quantity
 from springtide.base.selectors import NodeSelectorTerm
 from springtide.base.taints import Taint
+
+_INDEX: Final = lazy_pattern(r"\[[0-9]+\]")
 
 
 class VersionAttribute(msgspec.Struct, frozen=True, gc=False):
@@ -22,11 +28,15 @@ class VersionAttribute(msgspec.Struct, frozen=True, gc=False):
     text: str
 
 
+AttributeScalar: TypeAlias = bool | int | str | VersionAttribute
+AttributeValue: TypeAlias = AttributeScalar | tuple[AttributeScalar, ...]
+
+
 class DeviceProperties(msgspec.Struct, frozen=True, kw_only=True):
     """The `device` variable of a CEL selector; names are qualified as `domain/name`."""
 
     driver: str
-    attributes: Mapping[str, bool | int | str | VersionAttribute] = {}
+    attributes: Mapping[str, AttributeValue] = {}
     capacity: Mapping[str, Quantity] = {}
     allows_multiple: bool = False
 
@@ -35,9 +45,22 @@ class DeviceSelectorError(SpringtideError):
     """A selector does not compile, or it cannot be evaluated on this device."""
 
 
-AttributeValue: TypeAlias = bool | int | str | VersionAttribute
 Quantities: TypeAlias = tuple[tuple[str, Quantity], ...]
 """Quantities by name, sorted."""
+
+
+class UnknownField(msgspec.Struct, frozen=True, kw_only=True, gc=False):
+    """The first of an object's `unknown_fields`."""
+
+    kind: str
+    name: str
+    path: str
+
+    @property
+    def reason(self) -> str:
+        """Return why a scheduler rejects a node, in words that many nodes and pods share."""
+        path = _INDEX.sub("[*]", self.path)
+        return f"claims depend on a field that Springtide does not know ({self.kind} {path})"
 
 
 class NodeScope(msgspec.Struct, frozen=True, kw_only=True):
@@ -96,6 +119,7 @@ class SliceDevice(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
     binding_conditions: tuple[str, ...] = ()
     binding_failure_conditions: tuple[str, ...] = ()
     is_partial: bool = False
+    unknown_fields: tuple[str, ...] = ()
 
 
 class PoolName(msgspec.Struct, frozen=True, gc=False):
@@ -109,7 +133,11 @@ class PoolName(msgspec.Struct, frozen=True, gc=False):
 
 
 class ResourceSlice(msgspec.Struct, frozen=True, kw_only=True):
-    """Part of a pool, which has `slice_count` slices in this generation."""
+    """Part of a pool, which has `slice_count` slices in this generation.
+
+    The kubelet skips the `skipped_operations` for its devices, so the driver needs no node plugin.
+    `unknown_fields` are those outside its devices.
+    """
 
     name: str
     driver: str
@@ -120,6 +148,8 @@ class ResourceSlice(msgspec.Struct, frozen=True, kw_only=True):
     is_per_device: bool = False
     devices: tuple[SliceDevice, ...] = ()
     shared_counters: tuple[CounterSet, ...] = ()
+    skipped_operations: tuple[str, ...] = ()
+    unknown_fields: tuple[str, ...] = ()
 
     @property
     def pool_name(self) -> PoolName:
@@ -136,13 +166,19 @@ class DeviceClass(msgspec.Struct, frozen=True, kw_only=True):
     selectors: tuple[str, ...] = ()
     extended_resource: str = ""
     created: str = ""
+    unknown_fields: tuple[str, ...] = ()
 
 
 class TaintRule(msgspec.Struct, frozen=True, kw_only=True):
-    """A DeviceTaintRule; a selector field of None matches any value."""
+    """A DeviceTaintRule; a selector field of None matches any value.
+
+    A rule without a selector `selects_nothing`.
+    """
 
     name: str
     taint: Taint
     driver: str | None = None
     pool: str | None = None
     device: str | None = None
+    selects_nothing: bool = False
+    unknown_fields: tuple[str, ...] = ()

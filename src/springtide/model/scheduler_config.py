@@ -50,6 +50,7 @@ class Plugins(msgspec.Struct, frozen=True, rename="camel"):
     multi_point: PluginSet = PluginSet()
     placement_generate: PluginSet = PluginSet()
     placement_score: PluginSet = PluginSet()
+    placement_feasible: PluginSet = PluginSet()
     pod_group_post_filter: PluginSet = PluginSet()
 
     def points(self) -> Iterator[tuple[str, PluginSet]]:
@@ -70,6 +71,7 @@ class PluginConfig(msgspec.Struct, frozen=True, rename="camel"):
 class SchedulerProfile(msgspec.Struct, frozen=True, rename="camel"):
     scheduler_name: str | None = None
     percentage_of_nodes_to_score: Int32 | None = None
+    percentage_of_placements_to_score: Int32 | None = None
     plugins: Plugins | None = None
     plugin_config: tuple[PluginConfig, ...] = ()
 
@@ -150,6 +152,7 @@ class SchedulerConfiguration(msgspec.Struct, frozen=True, rename="camel"):
     enable_profiling: bool | None = None
     enable_contention_profiling: bool | None = None
     percentage_of_nodes_to_score: Int32 | None = None
+    percentage_of_placements_to_score: Int32 | None = None
     pod_initial_backoff_seconds: Int64 | None = None
     pod_max_backoff_seconds: Int64 | None = None
     profiles: tuple[SchedulerProfile, ...] = ()

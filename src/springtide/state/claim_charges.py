@@ -25,6 +25,7 @@ from springtide.engine.scheduler.framework.resource_sums import Nanos, add
 from springtide.engine.templates.daemon_sets import selects_node
 from springtide.engine.templates.sanitize import is_condition_taint
 from springtide.model.device_requests import may_count_devices
+from springtide.model.kubernetes_version import newest_minor
 from springtide.model.node import Node
 from springtide.model.pod import EXTENDED_CLAIM, Pod, PodSpec
 from springtide.model.quotas import NamespaceQuota
@@ -59,6 +60,11 @@ class ClaimCharges:
         self._objects = objects
         self._nodes = nodes
         self._implicit: dict[PodSpec, AwaitedClaim | None] = {}
+
+    @cached_property
+    def kubernetes_minor(self) -> int:
+        """Return the version that the nodes show, on which some rules of quotas depend."""
+        return newest_minor(self._nodes)
 
     def only_for(self, pod: Pod) -> ClaimCharges:
         """Return the charges in a cluster that has no claims but those that this pod names."""

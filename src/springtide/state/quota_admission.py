@@ -18,6 +18,7 @@ from springtide.engine.scheduler.framework.resource_sums import (
     nanos,
     raise_to,
 )
+from springtide.model.kubernetes_version import V1_38
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.quotas import NamespaceQuota, QuotaScope
 from springtide.state.claim_charges import ClaimCharges
@@ -58,7 +59,7 @@ class QuotaAdmission:
         quotas = sorted(quotas, key=lambda quota: quota.key)
         for quota in quotas:
             if quota.hard:
-                self._accounts[quota.namespace].append(_Account(quota))
+                self._accounts[quota.namespace].append(_Account(quota, claims))
         self._limited = claims.limited_namespaces(quotas)
         # 1. Count what exists.
         claiming = self._charge_existing(existing, new) if self._accounts else []
@@ -221,11 +222,19 @@ def _awaits_claims(pod: Pod) -> bool:
     return not (pod.node_name or pod.is_finished or pod.is_terminating)
 
 
+def lacks_mandatory(pod: Pod, quota: NamespaceQuota, kubernetes_minor: int) -> bool:
+    """Return whether a quota denies a pod because it sets no request or limit of some resource."""
+    mandatory = tuple(name for name, _ in quota.hard if name in _MANDATORY)
+    is_covered = quota.namespace == pod.namespace and all(_in_scope(pod, s) for s in quota.scopes)
+    return is_covered and bool(_unspecified(pod.spec, mandatory, kubernetes_minor))
+
+
 class _Account:
     """The usage of one quota."""
 
-    def __init__(self, quota: NamespaceQuota) -> None:
+    def __init__(self, quota: NamespaceQuota, cluster: ClaimCharges) -> None:
         self.quota = quota
+        self._cluster = cluster
         self.used: Nanos = {}
         # No scope matches a claim.
         self.covers_claims = not quota.scopes
@@ -239,7 +248,7 @@ class _Account:
         """Return why the quota denies the pod, or an empty string."""
         if not self._covers(pod):
             return ""
-        if unspecified := _unspecified(pod.spec, self._mandatory):
+        if unspecified := _unspecified(pod.spec, self._mandatory, self._cluster.kubernetes_minor):
             return (
                 f"{DENIED}: quota {self.quota.key} requires {unspecified}; set that, or add a "
                 "LimitRange with defaults to the input"
@@ -298,15 +307,17 @@ def _usage(spec: PodSpec) -> Nanos:
 
 
 @lru_cache(maxsize=SPEC_CACHE_ENTRIES)
-def _unspecified(spec: PodSpec, mandatory: tuple[str, ...]) -> str:
-    """Describe the first container that omits a mandatory value. Pod-level resources exempt all."""
-    if spec.requests or spec.limits:
+def _unspecified(spec: PodSpec, mandatory: tuple[str, ...], kubernetes_minor: int) -> str:
+    """Describe the first container that omits a mandatory value, which the pod does not set either.
+
+    Before 1.38, any pod-level resource exempted the pod from all.
+    """
+    if (spec.requests or spec.limits) and kubernetes_minor < V1_38:
         return ""
     for container in (*spec.containers, *spec.init_containers):
-        specified = {f"limits.{name}" for name, _ in container.limits}
-        specified.update(
-            prefix + name for name, _ in container.requests for prefix in ("", "requests.")
-        )
+        specified = {f"limits.{name}" for name, _ in (*container.limits, *spec.limits)}
+        for name, _ in (*container.requests, *spec.requests):
+            specified.update((name, f"requests.{name}"))
         if names := [name for name in mandatory if name not in specified]:
             return f"{', '.join(names)}, which container {container.name} does not specify"
     return ""

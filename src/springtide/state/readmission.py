@@ -33,7 +33,8 @@ def readmit(decoded: DecodedInput, pods: Sequence[Pod]) -> tuple[list[Pod], Mapp
         if not (ranges := plugins.limit_ranges(namespace)):
             return spec, ""
         spec = apply_limit_defaults(spec, ranges)
-        errors = (*resource_errors(spec), *limit_range_errors(spec, ranges))
+        minor = objects.kubernetes_minor
+        errors = (*resource_errors(spec, minor), *limit_range_errors(spec, ranges, minor))
         return spec, ": ".join(errors[0]) if errors else ""
 
     admitted, denials = [], {}

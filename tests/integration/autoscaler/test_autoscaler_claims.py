@@ -5,9 +5,9 @@ import asyncio
 import pytest
 
 from tests.support.builders import dra_manifests as dra
-from tests.support.builders.gpu_clusters import GPU, stored
+from tests.support.builders.gpu_clusters import GPU, plain_node, stored
 from tests.support.builders.manifests import api_object
-from tests.support.harness.autoscaler import POD_KIND, UNSCHEDULABLE
+from tests.support.harness.autoscaler import NODE_KIND, POD_KIND, UNSCHEDULABLE
 from tests.support.harness.aws_cluster import aws_cluster
 
 pytestmark = pytest.mark.virtual_time
@@ -75,3 +75,39 @@ async def test_group_whose_known_cards_are_too_few_asks_for_nothing():
 
         (message,) = cluster.events("NotTriggerScaleUp")
         assert "template." not in message
+
+
+@pytest.mark.parametrize("place", ["nowhere", "class", "template", "description"])
+async def test_no_node_is_bought_for_a_pod_whose_devices_depend_on_an_unknown_field(place):
+    device_class, template, device = dra.device_class(), dra.claim_template("one"), dra.gpu("", 0)
+    levels = {"class": device_class["spec"], "template": template["spec"], "description": device}
+    levels.get(place, {})["novel"] = True
+    slices = [{"driver": dra.DRIVER, "devices": [device]}]
+    with aws_cluster(gpu={}) as cluster:
+        pod = dra.claiming_pod("p", "one")
+        await run(cluster, pod, device_class, template, resourceSlices=slices)
+
+        messages = cluster.events("NotTriggerScaleUp")
+        assert cluster.account.launched == (["gpu"] if place == "nowhere" else [])
+        assert any("novel" in message for message in messages) == (place != "nowhere")
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize(("is_awaited", "size"), [(True, 1), (False, 0)])
+async def test_node_whose_device_is_passed_over_is_neither_replaced_nor_joined(is_awaited, size):
+    with aws_cluster(gpu={"desired": 1}) as cluster:
+        cluster.cloud.new_node = plain_node
+        cluster.cloud.boot_s = 0
+        cluster.cloud.tick()
+        (node,) = cluster.store.list_objects(NODE_KIND)
+        device = dra.gpu("a", 0) | {"novel": True}
+        objects = dra.resource_slice(node["metadata"]["name"], [device]), dra.claim_template("one")
+        pod = dra.claiming_pod("p", "one", nodeSelector={"pool": "gpu" if is_awaited else "other"})
+        await run(cluster, pod, dra.device_class(), *objects, draDriver=dra.DRIVER)
+        launched = list(cluster.account.launched)
+
+        for _ in range(180):
+            cluster.cloud.tick()
+            await asyncio.sleep(10)
+
+        assert (cluster.targets, cluster.account.launched) == ({"gpu": size}, launched)

@@ -34,7 +34,7 @@ class AwsCloud(AwsProvider):
         self.sizes, self.foreign = {}, set()
         super().__init__(_session(), GroupSelection(self.sizes, [{"test": ""}]), lambda _: None)
         self.boot_s = BOOT_S
-        self._cluster, self._new_node = cluster, new_node
+        self._cluster, self.new_node = cluster, new_node
         self._started_s, self._running = {}, set()
 
     def tick(self):
@@ -57,7 +57,7 @@ class AwsCloud(AwsProvider):
                     >= self._started_s.setdefault(name, account.now_s) + self.boot_s
                 ):
                     self._running.add(name)
-                    self._write(self._new_node(name) | {"spec": {"taints": None}}, instance)
+                    self._write(self.new_node(name) | {"spec": {"taints": None}}, instance)
         for name in self._running - names:
             self._running.remove(name)
             store.delete(NODE_KIND, "", name, {})

@@ -70,6 +70,7 @@ from springtide.state.gang_policies.holds import plan_around_holds
 from springtide.state.gang_policies.policy_planning import plan_with_policies
 from springtide.state.prediction import scoring_input
 from springtide.state.scale_down import catalog_gpu, unrequested_use
+from springtide.state.unknown_fields import UnknownFields, describe_unknown
 from springtide.vendors.nvidia.avoided_cards import without_avoided_cards
 
 REUSE_S_MAX: Final = 60.0
@@ -156,6 +157,7 @@ class Simulator:
             loop.successors = self._successors(loop)
             stand_ins = loop.successors.pods
             loop.pending += stand_ins
+            passed_over = _hold_back_unknown(loop)
 
             # 2. Check the nodes that have started before planning, so that one that did not help
             #    is not bought again. This corrects templates, and holds back the pods in doubt.
@@ -203,7 +205,8 @@ class Simulator:
             with context.metrics.duration.labels("findUnneeded").time():
                 moving = [*displaced, *loop.successors.leaving]
                 self._reserve(loop, result, unseen=unseen, displaced=moving)
-                remaining = self._keep_doubted(self._scale_down_input(loop), check.doubted)
+                doubted = passed_over.union(check.doubted)
+                remaining = self._keep_doubted(self._scale_down_input(loop), doubted)
                 loop.marks.follow(result, loop.state, loop.overlay)
                 loop.requests.decide_checks(loop.state, loop.overlay, fit)
                 loop.requests.release(loop.state, loop.overlay, loop.marks)
@@ -688,6 +691,21 @@ class Simulator:
         for message in sorted(warnings - self._warnings):
             self._context.log("configuration", level="warning", message=message)
         self._warnings = warnings
+
+
+def _hold_back_unknown(loop: _Loop) -> set[str]:
+    """Leave out the pods whose devices depend on an unknown field, and return the nodes with those.
+
+    The devices that such a pod waits for may be free, so it gets no new node, and theirs stays.
+    """
+    fields, nodes = UnknownFields(loop.state), set[str]()
+    held: dict[str, list[Pod]] = {}
+    for pod in loop.pending if loop.pending and fields.exist else ():
+        if field := fields.of(pod):
+            held.setdefault(describe_unknown(field), []).append(pod)
+            nodes.update(fields.by_node(pod))
+    loop.hold_back([(pods, reason) for reason, pods in held.items()])
+    return nodes.intersection(loop.state.snapshot.ledger.rows)
 
 
 def _never_fits(loop: _Loop, pods: Sequence[Pod]) -> bool:

@@ -133,7 +133,9 @@ def is_affected_by(new_rows: list[int], pod_class: PodClass, tables: ClassTables
     terms = (*info.spec.neighbours.affinity, *info.spec.neighbours.anti_affinity)
     try:
         queries = [PodQuery((scope_of(term, info, ledger),)) for term in terms]
-        queries += (spread_query(selector, info) for _, selector in plugin.constraints(info))
+        queries += (
+            spread_query(selector, info, ledger) for _, selector in plugin.constraints(info)
+        )
     except MalformedSelectorError:
         return True
     if any(ledger.pod_index.match_counts(query)[new_rows].any() for query in queries):

@@ -180,7 +180,7 @@ class BatchRules:
         for constraint, selector in plugin.constraints(pod_class.info):
             # Each copy is a new domain of such a spread, and so changes the results of all nodes.
             rules.needs_filters |= constraint.topology_key == HOSTNAME_LABEL
-            query = spread_query(selector, pod_class.info)
+            query = spread_query(selector, pod_class.info, self._tables.ledger)
             self._spread_queries.append(query)
             for other in self._selected(query, index):
                 rules.count(other, constraint.topology_key)

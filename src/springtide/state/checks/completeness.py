@@ -46,11 +46,24 @@ def is_complete(problems: Iterable[InputProblem]) -> bool:
 
 
 def unevaluated_pods(
-    decoded: DecodedInput, state: AdmittedState, pods: Iterable[Pod], *, with_certain: bool = True
+    decoded: DecodedInput,
+    state: AdmittedState,
+    pods: Iterable[Pod],
+    *,
+    with_certain: bool = True,
+    fitting: Container[str] = (),
 ) -> list[UnevaluatedPods]:
-    """Return those of `pods` that cannot be evaluated, by cause. They may be pending or running."""
+    """Return those of `pods` that cannot be evaluated, by cause. They may be pending or running.
+
+    `fitting` has the keys of the pods that get an existing node.
+    """
     checks, pods = PodChecks(decoded, state), tuple(pods)
-    gaps = ((pod, gap) for pod in pods for gap in checks.gaps(pod))
+    gaps = (
+        (pod, gap)
+        for pod in pods
+        for gap in checks.gaps(pod)
+        if not (gap.only_hides_room and pod.key in fitting)
+    )
     return [
         *(UnevaluatedPods(*entry) for entry in lost_pods(decoded, pods)),
         *_by_cause(decoded, (item for item in gaps if with_certain or not item[1].is_certain)),
@@ -75,11 +88,12 @@ def pending_problems(
 ) -> Iterator[InputProblem]:
     """Yield the problems of a prediction for pending `pods`, of which `fitting` need no new node."""
     yield from missing_cluster(decoded)
+    fitting = tuple(fitting)
     against = chain(obstacles_to_fit(decoded, state, fitting), contradictions(decoded, state, pods))
     yield from _problems(decoded, (item for item in against if item[0].key not in overdue))
-    yield from (
-        group.problem for group in unevaluated_pods(decoded, state, pods, with_certain=with_certain)
-    )
+    keys = {pod.key for pod in fitting} if decoded.device_objects.has_unknown_fields else set()
+    groups = unevaluated_pods(decoded, state, pods, with_certain=with_certain, fitting=keys)
+    yield from (group.problem for group in groups)
     selector = state.device_models
     missed = (
         (pod, remedy)

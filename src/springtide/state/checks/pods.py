@@ -39,6 +39,8 @@ from springtide.state.pod_owners import PodOwners
 from springtide.state.pods import template_key
 from springtide.state.queues.admission import AdmittedState, describe_hold
 from springtide.state.timeline.scheduler_activity import SchedulerActivity
+from springtide.state.unknown_fields import REMEDY as UNKNOWN_FIELD_REMEDY
+from springtide.state.unknown_fields import UnknownFields, describe_unknown
 from springtide.vendors.nvidia.codec import REGISTER
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION
@@ -95,6 +97,7 @@ class PodChecks:
         self._volumes = VolumeChecks(decoded, state)
         self._schedulers = SchedulerActivity(decoded, state)
         self._extenders = classify_extenders(decoded.scheduler, state.families)
+        self._unknown_fields = UnknownFields(state)
         self._cache: dict[Hashable, tuple[Gap, ...]] = {}
         self._blockers: dict[Hashable, Gap | None] = {}
         self._missing: dict[Hashable, tuple[Pod, tuple[Gap, ...]]] = {}
@@ -109,7 +112,9 @@ class PodChecks:
         if is_marked:
             return tuple(self._check(pod))
         state = bool(pod.node_name), self._owners.is_manifest(pod)
-        key = pod.spec, pod.namespace, pod.owner, pod.gang_links, state
+        # Each replica has a claim of its own.
+        claims = pod.made_claims if pod.made_claims and self._unknown_fields.exist else ()
+        key = pod.spec, pod.namespace, pod.owner, pod.gang_links, state, claims
         gaps = self._cache.get(key)
         if gaps is None:
             gaps = self._cache[key] = tuple(self._check(pod))
@@ -191,6 +196,17 @@ class PodChecks:
         if pod.spec.volumes and not pod.node_name:
             yield from self._volumes.gaps(pod)
         yield from self.sharing_gaps(pod)
+        if self._unknown_fields.exist and (field := self._unknown_fields.of(pod)):
+            yield Gap(
+                f"{describe_unknown(field)}.",
+                remedy=UNKNOWN_FIELD_REMEDY,
+                only_hides_room=field.kind in {"ResourceSlice", "DeviceTaintRule"},
+            )
+        if pod.spec.neighbours.spread or pod.spec.requests or pod.spec.limits:
+            from springtide.state.checks.releases import release_gaps  # noqa: PLC0415 - rare
+
+            newest = self._state.snapshot.ledger.kubernetes_minor
+            yield from release_gaps(pod, self._decoded, newest, is_new=self._owners.is_manifest(pod))
         yield from self._hami_dra_gaps(pod)
         yield from self._volcano_dra_gaps(pod)
         yield from self._multi_share_gaps(pod)

@@ -24,4 +24,7 @@ def is_abandoned(entry: WorkloadEntry | None, pod: Pod) -> bool:
     """An ordered StatefulSet replaces no pod until all are ready, even the one that it would mend."""
     if entry is None or not isinstance(entry.workload, schema.StatefulSet):
         return False
+    strategy = entry.workload.spec.update_strategy
+    if strategy and strategy.type == "Recreate":
+        return False
     return entry.workload.spec.pod_management_policy != "Parallel" and is_outdated(entry, pod)

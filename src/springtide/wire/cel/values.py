@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Final
 
 from springtide.base import quantity as quantities
 from springtide.base.quantity import NANO, Quantity
-from springtide.model.resource_slices import VersionAttribute
+from springtide.model.resource_slices import AttributeValue, VersionAttribute
 from springtide.wire.cel import semver
 
 if TYPE_CHECKING:
@@ -26,11 +26,13 @@ _VERSION: Final = b"\xffv"
 _TAG_LENGTH: Final = 2
 _NAMES: Final = {_QUANTITY: "kubernetes.Quantity", _VERSION: "kubernetes.Semver"}
 
-CelValue = bool | int | str | bytes
+type CelValue = bool | int | str | bytes | list[CelValue]
 
 
-def encode_attribute(value: bool | int | str | VersionAttribute) -> CelValue:  # noqa: FBT001
+def encode_attribute(value: AttributeValue) -> CelValue:
     """Encode an attribute value, or raise ValueError."""
+    if isinstance(value, tuple):
+        return [encode_attribute(item) for item in value]
     if isinstance(value, VersionAttribute):
         return encode_version(value.text)
     return encode_string(value) if isinstance(value, str) else value

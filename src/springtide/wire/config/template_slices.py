@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from springtide.model.accelerators import HAMI_DRIVER, NVIDIA_DRIVER, plain_accelerators
 from springtide.model.node import Node
 from springtide.model.resource_slices import (
+    AttributeScalar,
     AttributeValue,
     CounterSet,
     DeviceCapacity,
@@ -25,10 +26,12 @@ from springtide.model.template_devices import (
 from springtide.wire import strict
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import dra_schema
+from springtide.wire.k8s.dra_fields import remove_unknown
 from springtide.wire.k8s.resource_slices import to_slice
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath
 
+_UNKNOWN: Final = "unknown."
 _NVIDIA_CARDS: Final = {
     "T4": ("Tesla T4", 15360, "Turing", "7.5.0"),
     "A10G": ("NVIDIA A10G", 23028, "Ampere", "8.6.0"),
@@ -70,11 +73,11 @@ def read_slices(
     """Yield one complete pool for each entry, or raise InvalidDocumentError."""
     for index, entry in enumerate(entries):
         location = replace(origin, path=(*origin.path, *path, index))
-        spec = strict.read(
-            msgspec.to_builtins(entry), dra_schema.ResourceSliceSpec, origin=location
-        )
+        value = msgspec.json.decode(msgspec.json.encode(replace(entry, partial=False)))
+        unknown = remove_unknown(value, dra_schema.ResourceSliceSpec, "spec")
+        spec = strict.read(value, dra_schema.ResourceSliceSpec, origin=location)
         try:
-            part = to_slice(dra_schema.ResourceSlice(spec=spec))
+            part = to_slice(dra_schema.ResourceSlice(spec=spec, unknown_fields=unknown))
         except MalformedObjectError as error:
             raise origin.error((*path, index), str(error).removeprefix("spec.")) from error
         if len({device.name for device in part.devices}) < len(part.devices):
@@ -131,7 +134,7 @@ def slice_entries(slices: Sequence[ResourceSlice]) -> tuple[SliceEntry, ...]:
     return tuple(
         SliceEntry(
             driver=parts[0].driver,
-            devices=tuple(_device(device) for part in parts for device in part.devices),
+            devices=tuple(_device(device, parts) for part in parts for device in part.devices),
             shared_counters=tuple(
                 _counters("name", counters) for part in parts for counters in part.shared_counters
             ),
@@ -141,8 +144,11 @@ def slice_entries(slices: Sequence[ResourceSlice]) -> tuple[SliceEntry, ...]:
     )
 
 
-def _device(device: SliceDevice) -> dict[str, Any]:
-    return _present(
+def _device(device: SliceDevice, pool: Sequence[ResourceSlice]) -> dict[str, Any]:
+    # The name of an unknown field is enough for the restored device to be unknown too.
+    paths = [*device.unknown_fields, *(path for part in pool for path in part.unknown_fields)]
+    unknown = {f"{_UNKNOWN}{path.rpartition('.')[2]}": True for path in paths}
+    return unknown | _present(
         name=device.name,
         attributes={name: _attribute(value) for name, value in device.attributes},
         capacity={capacity.name: _capacity(capacity) for capacity in device.capacity},
@@ -156,9 +162,16 @@ def _device(device: SliceDevice) -> dict[str, Any]:
 
 
 def _attribute(value: AttributeValue) -> dict[str, object]:
+    if isinstance(value, tuple):
+        return {f"{_typed(value[0])[0]}s": [_typed(item)[1] for item in value]}
+    return dict([_typed(value)])
+
+
+def _typed(value: AttributeScalar) -> tuple[str, object]:
+    """Return the field of an attribute that holds a value of this type, and the value as JSON."""
     if isinstance(value, VersionAttribute):
-        return {"version": value.text}
-    return {"string" if isinstance(value, str) else type(value).__name__: value}
+        return "version", value.text
+    return "string" if isinstance(value, str) else type(value).__name__, value
 
 
 def _capacity(capacity: DeviceCapacity) -> dict[str, object]:

@@ -1,9 +1,10 @@
 """Collects the objects that admission reads, and tracks which kinds the input shows in full."""
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping
+from collections.abc import Collection, Iterable, Mapping
 from typing import TypeAlias
 
+from springtide.model.kubernetes_version import newest_minor
 from springtide.model.node import Node
 from springtide.model.pod import PodSpec
 from springtide.model.quotas import NamespaceQuota
@@ -83,7 +84,7 @@ class AdmissionCollector:
             self._unapplied.add(f"ResourceQuota/{namespace_of(metadata)}/{metadata.name}")
 
     def objects(
-        self, nodes: Iterable[Node], node_sources: Iterable[str], quotas: Iterable[NamespaceQuota]
+        self, nodes: Collection[Node], node_sources: Iterable[str], quotas: Iterable[NamespaceQuota]
     ) -> AdmissionObjects:
         """Return the objects. A file with nodes describes the cluster, even without UIDs."""
         described = (self._kinds_by_file.get(_file(source), ()) for source in set(node_sources))
@@ -101,6 +102,7 @@ class AdmissionCollector:
             namespace_annotations=self._annotations,
             platforms=frozenset(detect_platforms(nodes, stored)),
             quota_scopes=frozenset((q.namespace, scope) for q in quotas for scope in q.scopes),
+            kubernetes_minor=newest_minor(nodes),
         )
 
     def record_kind(self, kind: str, metadata: schema.Metadata, source: str) -> None:

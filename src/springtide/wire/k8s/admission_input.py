@@ -69,6 +69,7 @@ class AdmissionObjects(msgspec.Struct, frozen=True, kw_only=True):
     - `runtime_users`: the RuntimeClass of each stored pod spec that has one.
     - `platforms`: those of `platforms.py` that the input shows.
     - `quota_scopes`: the scopes of all ResourceQuotas, each with its namespace.
+    - `kubernetes_minor`: the version of the newest node.
     """
 
     priorities: Mapping[str, ResolvedPriority] = {}
@@ -83,12 +84,14 @@ class AdmissionObjects(msgspec.Struct, frozen=True, kw_only=True):
     runtime_users: Mapping[PodSpec, str] = {}
     platforms: frozenset[str] = frozenset()
     quota_scopes: frozenset[tuple[str, QuotaScope]] = frozenset()
+    kubernetes_minor: int = 0
 
     def updated(self, other: AdmissionObjects) -> AdmissionObjects:
         """Return these objects after `other` has been applied."""
         merged = {
             name: getattr(self, name) | getattr(other, name) for name in self.__struct_fields__
         }
+        merged["kubernetes_minor"] = max(self.kubernetes_minor, other.kubernetes_minor)
         for field in ("namespaces", "namespace_annotations"):
             merged[field] |= {
                 name: {**getattr(self, field).get(name, {}), **entries}

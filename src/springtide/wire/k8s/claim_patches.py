@@ -172,9 +172,10 @@ def allocation_result(
             consumedCapacity={name: str(amount) for name, amount in device.consumed or ()},
             bindingConditions=list(published.binding_conditions),
             bindingFailureConditions=list(published.binding_failure_conditions),
+            skipNodeOperations=list(skipped),
         )
         for device in allocation.devices
-        for published in (_published(device, slices),)
+        for published, skipped in (_published(device, slices),)
     ]
     terms = [_node_term(term) for term in allocation.terms or ()]
     return {
@@ -232,16 +233,21 @@ def _config(
             yield entry(config, "FromClaim", names)
 
 
-def _published(device: ClaimedDevice, slices: Iterable[ResourceSlice]) -> SliceDevice:
-    """Return a device as the newest generation of its pool describes it."""
+def _published(
+    device: ClaimedDevice, slices: Iterable[ResourceSlice]
+) -> tuple[SliceDevice, tuple[str, ...]]:
+    """Return a device and its slice's `skipped_operations`, from the newest generation of its pool."""
     matches = [
-        (part.generation, published)
+        (part, published)
         for part in slices
         if (part.driver, part.pool) == (device.driver, device.pool)
         for published in part.devices
         if published.name == device.device
     ]
-    return max(matches, key=lambda pair: pair[0])[1] if matches else SliceDevice(name=device.device)
+    if not matches:
+        return SliceDevice(name=device.device), ()
+    part, published = max(matches, key=lambda pair: pair[0].generation)
+    return published, part.skipped_operations
 
 
 def _node_term(term: NodeSelectorTerm) -> Json:

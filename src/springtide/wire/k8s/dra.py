@@ -3,12 +3,13 @@
 As in the API server, a request without a mode or count defaults to one device.
 """
 
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final, assert_never
 
 import msgspec
 from msgspec.structs import replace
 
+from springtide.base.taints import Toleration
 from springtide.model.resource_claims import (
     ALL,
     EXACT_COUNT,
@@ -200,8 +201,8 @@ def to_resource_claim(claim: dra_schema.ResourceClaim) -> ResourceClaim:
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,
         uid=metadata.uid,
-        content=_content(claim.spec, path="spec"),
-        allocation=_allocation(status.allocation),
+        content=_content(claim.spec, claim.unknown_fields, path="spec"),
+        allocation=_allocation(status.allocation, claim.unknown_fields),
         reserved_for=tuple(ref.uid for ref in status.reserved_for if ref.resource == PODS),
         has_other_consumers=any(ref.resource != PODS for ref in status.reserved_for),
         owner=to_owner(metadata),
@@ -216,23 +217,30 @@ def to_claim_template(template: dra_schema.ResourceClaimTemplate) -> ClaimTempla
     return ClaimTemplate(
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,
-        content=_content(template.spec.spec, path="spec.spec"),
+        content=_content(template.spec.spec, template.unknown_fields, path="spec.spec"),
         has_config=bool(template.spec.spec.devices.config),
     )
 
 
-def _content(spec: dra_schema.ClaimSpec, *, path: str) -> ClaimContent:
+def _content(
+    spec: dra_schema.ClaimSpec, unknown_fields: tuple[str, ...], *, path: str
+) -> ClaimContent:
     devices, path = spec.devices, f"{path}.devices"
-    return ClaimContent(
-        requests=tuple(
+    try:
+        requests = tuple(
             _claim_request(request, path=f"{path}.requests[{index}]")
             for index, request in enumerate(devices.requests)
-        ),
-        constraints=tuple(
+        )
+        constraints = tuple(
             _constraint(constraint, path=f"{path}.constraints[{index}]")
             for index, constraint in enumerate(devices.constraints)
-        ),
-    )
+        )
+    except MalformedObjectError:
+        if not unknown_fields:
+            raise
+        # A request of an unknown type looks empty. The claim must be kept, for it may hold devices.
+        return ClaimContent(unknown_fields=unknown_fields)
+    return ClaimContent(requests=requests, constraints=constraints, unknown_fields=unknown_fields)
 
 
 def _claim_request(request: dra_schema.ClaimRequest, *, path: str) -> ClaimRequest:
@@ -266,9 +274,13 @@ def _request(request: dra_schema.DeviceRequest, name: str, *, path: str) -> Clai
         mode=mode,
         count=request.count or 1,
         admin_access=bool(request.admin_access),
-        tolerations=request.tolerations,
+        tolerations=tuple(map(_toleration, request.tolerations)),
         capacity=parse_resources(requested or {}, f"{path}.capacity.requests"),
     )
+
+
+def _toleration(item: dra_schema.Toleration) -> Toleration:
+    return Toleration(key=item.key, operator=item.operator, value=item.value, effect=item.effect)
 
 
 def _constraint(entry: dra_schema.Constraint, *, path: str) -> DeviceConstraint:
@@ -281,13 +293,18 @@ def _constraint(entry: dra_schema.Constraint, *, path: str) -> DeviceConstraint:
     )
 
 
-def _allocation(allocation: dra_schema.Allocation | None) -> ClaimAllocation | None:
+def _allocation(
+    allocation: dra_schema.Allocation | None, unknown_fields: Sequence[str]
+) -> ClaimAllocation | None:
     if allocation is None:
         return None
     path = "status.allocation.devices.results"
     uses = tuple(
         _use(item, path=f"{path}[{index}]") for index, item in enumerate(allocation.devices.results)
     )
+    if any(field.startswith(path) for field in unknown_fields):
+        # What a share takes is not known then, so it takes the whole device.
+        uses = tuple(replace(use, consumed=None) for use in uses)
     return ClaimAllocation(uses, to_terms(allocation.node_selector))
 
 

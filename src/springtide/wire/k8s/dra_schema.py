@@ -1,100 +1,133 @@
-"""The `resource.k8s.io` fields in use.
+"""The `resource.k8s.io` fields that Springtide knows.
 
-One schema covers v1, v1beta2 and v1beta1.
+One schema covers v1, v1beta2 and v1beta1. Each level that decides an allocation is `Closed`: it
+lists the fields that are read, and as `Unused` those that cannot matter. `dra_fields` moves the
+path of any other field to the object's `unknown_fields`.
 """
 
 from typing import Any, TypeAlias
 
-from springtide.base.selectors import NodeSelectorRequirement
-from springtide.base.taints import Taint, Toleration
+from springtide.base.taints import NO_SCHEDULE
 from springtide.wire.k8s.schema import ApiStruct, Metadata, Quantities
 
 Amount: TypeAlias = str | int | float
+Unused: TypeAlias = Any
 
 
-class NodeTerm(ApiStruct, frozen=True):
-    match_expressions: tuple[NodeSelectorRequirement, ...] = ()
-    match_fields: tuple[NodeSelectorRequirement, ...] = ()
+class Closed(ApiStruct, frozen=True, forbid_unknown_fields=True):
+    """A structure that does not decode if it has a further field."""
 
 
-class NodeSelector(ApiStruct, frozen=True):
+class Taint(Closed, frozen=True):
+    key: str
+    value: str = ""
+    effect: str = NO_SCHEDULE
+    time_added: Unused = None
+
+
+class Toleration(Closed, frozen=True):
+    key: str = ""
+    operator: str = ""
+    value: str = ""
+    effect: str = ""
+    toleration_seconds: Unused = None
+
+
+class NodeRequirement(Closed, frozen=True):
+    key: str
+    operator: str
+    values: tuple[str, ...] = ()
+
+
+class NodeTerm(Closed, frozen=True):
+    match_expressions: tuple[NodeRequirement, ...] = ()
+    match_fields: tuple[NodeRequirement, ...] = ()
+
+
+class NodeSelector(Closed, frozen=True):
     node_selector_terms: tuple[NodeTerm, ...] = ()
 
 
-class CelSelector(ApiStruct, frozen=True):
+class CelSelector(Closed, frozen=True):
     expression: str = ""
 
 
-class Selector(ApiStruct, frozen=True):
+class Selector(Closed, frozen=True):
     cel: CelSelector | None = None
 
 
 # ---- classes
 
 
-class DeviceClassSpec(ApiStruct, frozen=True):
+class DeviceClassSpec(Closed, frozen=True):
     selectors: tuple[Selector, ...] = ()
     extended_resource_name: str | None = None
+    config: Unused = None
 
 
 class DeviceClass(ApiStruct, frozen=True, tag="DeviceClass", tag_field="kind"):
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: DeviceClassSpec = DeviceClassSpec()
+    unknown_fields: tuple[str, ...] = ()
 
 
 # ---- slices
 
 
-class Pool(ApiStruct, frozen=True):
+class Pool(Closed, frozen=True):
     name: str = ""
     generation: int = 0
     resource_slice_count: int = 0
 
 
-class Attribute(ApiStruct, frozen=True, rename={"number": "int", "flag": "bool"}):
+class Attribute(Closed, frozen=True, rename={"number": "int", "flag": "bool"}):
     """An attribute value; one field is set, according to its type."""
 
     number: int | None = None
     flag: bool | None = None
     string: str | None = None
     version: str | None = None
+    ints: tuple[int, ...] = ()
+    bools: tuple[bool, ...] = ()
+    strings: tuple[str, ...] = ()
+    versions: tuple[str, ...] = ()
 
 
-class ValidRange(ApiStruct, frozen=True):
+class ValidRange(Closed, frozen=True):
     min: Amount | None = None
     max: Amount | None = None
     step: Amount | None = None
 
 
-class RequestPolicy(ApiStruct, frozen=True):
+class RequestPolicy(Closed, frozen=True):
     default: Amount | None = None
     valid_values: tuple[Amount, ...] | None = None
     valid_range: ValidRange | None = None
 
 
-class Capacity(ApiStruct, frozen=True):
+class Capacity(Closed, frozen=True):
     value: Amount = "0"
     request_policy: RequestPolicy | None = None
 
 
-class Counter(ApiStruct, frozen=True):
+class Counter(Closed, frozen=True):
     value: Amount = "0"
 
 
-class CounterSet(ApiStruct, frozen=True):
+class CounterSet(Closed, frozen=True):
     name: str = ""
     counters: dict[str, Counter] | None = None
 
 
-class CounterUse(ApiStruct, frozen=True):
+class CounterUse(Closed, frozen=True):
     """A device's consumption of a counter set."""
 
     counter_set: str = ""
     counters: dict[str, Counter] | None = None
 
 
-class BasicDevice(ApiStruct, frozen=True):
+class BasicDevice(Closed, frozen=True):
     attributes: dict[str, Attribute] | None = None
     capacity: dict[str, Capacity] | None = None
     consumes_counters: tuple[CounterUse, ...] = ()
@@ -115,7 +148,7 @@ class Device(BasicDevice, frozen=True):
     basic: BasicDevice | None = None
 
 
-class ResourceSliceSpec(ApiStruct, frozen=True):
+class ResourceSliceSpec(Closed, frozen=True):
     driver: str = ""
     pool: Pool = Pool()
     node_name: str | None = None
@@ -124,22 +157,25 @@ class ResourceSliceSpec(ApiStruct, frozen=True):
     per_device_node_selection: bool | None = None
     devices: tuple[Device, ...] = ()
     shared_counters: tuple[CounterSet, ...] = ()
+    skip_node_operations: tuple[str, ...] = ()
+    partition_type_attribute: Unused = None
 
 
 class ResourceSlice(ApiStruct, frozen=True, tag="ResourceSlice", tag_field="kind"):
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: ResourceSliceSpec = ResourceSliceSpec()
+    unknown_fields: tuple[str, ...] = ()
 
 
 # ---- claims
 
 
-class CapacityRequests(ApiStruct, frozen=True):
+class CapacityRequests(Closed, frozen=True):
     requests: Quantities | None = None
 
 
-class DeviceRequest(ApiStruct, frozen=True):
+class DeviceRequest(Closed, frozen=True):
     name: str = ""
     device_class_name: str = ""
     selectors: tuple[Selector, ...] = ()
@@ -157,23 +193,23 @@ class ClaimRequest(DeviceRequest, frozen=True):
     first_available: tuple[DeviceRequest, ...] = ()
 
 
-class Constraint(ApiStruct, frozen=True):
+class Constraint(Closed, frozen=True):
     requests: tuple[str, ...] = ()
     match_attribute: str | None = None
     distinct_attribute: str | None = None
 
 
-class DeviceClaim(ApiStruct, frozen=True):
+class DeviceClaim(Closed, frozen=True):
     requests: tuple[ClaimRequest, ...] = ()
     constraints: tuple[Constraint, ...] = ()
     config: tuple[Any, ...] = ()
 
 
-class ClaimSpec(ApiStruct, frozen=True):
+class ClaimSpec(Closed, frozen=True):
     devices: DeviceClaim = DeviceClaim()
 
 
-class Result(ApiStruct, frozen=True, rename={"share_id": "shareID", "admin_access": "adminAccess",
+class Result(Closed, frozen=True, rename={"share_id": "shareID", "admin_access": "adminAccess",
                            "consumed_capacity": "consumedCapacity"}):  # fmt: skip
     """One allocated device."""
 
@@ -184,15 +220,21 @@ class Result(ApiStruct, frozen=True, rename={"share_id": "shareID", "admin_acces
     admin_access: bool | None = None
     consumed_capacity: Quantities | None = None
     share_id: str | None = None
+    tolerations: Unused = None
+    binding_conditions: Unused = None
+    binding_failure_conditions: Unused = None
+    skip_node_operations: Unused = None
 
 
-class AllocatedDevices(ApiStruct, frozen=True):
+class AllocatedDevices(Closed, frozen=True):
     results: tuple[Result, ...] = ()
+    config: Unused = None
 
 
-class Allocation(ApiStruct, frozen=True):
+class Allocation(Closed, frozen=True):
     devices: AllocatedDevices = AllocatedDevices()
     node_selector: NodeSelector | None = None
+    allocation_timestamp: Unused = None
 
 
 class Consumer(ApiStruct, frozen=True):
@@ -213,9 +255,10 @@ class ResourceClaim(ApiStruct, frozen=True, tag="ResourceClaim", tag_field="kind
     metadata: Metadata = Metadata()
     spec: ClaimSpec = ClaimSpec()
     status: ClaimStatus = ClaimStatus()
+    unknown_fields: tuple[str, ...] = ()
 
 
-class ClaimTemplateSpec(ApiStruct, frozen=True):
+class ClaimTemplateSpec(Closed, frozen=True):
     metadata: Metadata = Metadata()
     spec: ClaimSpec = ClaimSpec()
 
@@ -224,20 +267,21 @@ class ResourceClaimTemplate(ApiStruct, frozen=True, tag="ResourceClaimTemplate",
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: ClaimTemplateSpec = ClaimTemplateSpec()
+    unknown_fields: tuple[str, ...] = ()
 
 
 # ---- taint rules
 
 
-class TaintSelector(ApiStruct, frozen=True):
+class TaintSelector(Closed, frozen=True):
     driver: str | None = None
     pool: str | None = None
     device: str | None = None
-    device_class_name: str | None = None
-    selectors: tuple[Selector, ...] = ()
+    all: Unused = None
+    """It may only be true, and only without the others."""
 
 
-class TaintRuleSpec(ApiStruct, frozen=True):
+class TaintRuleSpec(Closed, frozen=True):
     device_selector: TaintSelector | None = None
     taint: Taint | None = None
 
@@ -246,6 +290,7 @@ class DeviceTaintRule(ApiStruct, frozen=True, tag="DeviceTaintRule", tag_field="
     api_version: str = ""
     metadata: Metadata = Metadata()
     spec: TaintRuleSpec = TaintRuleSpec()
+    unknown_fields: tuple[str, ...] = ()
 
 
 DeviceObject: TypeAlias = (

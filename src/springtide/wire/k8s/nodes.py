@@ -1,7 +1,9 @@
 """Converts between Node objects and model nodes."""
 
+import re
 from collections.abc import Sequence
-from typing import Any
+from functools import lru_cache
+from typing import Any, Final
 
 from springtide.base.taints import Taint
 from springtide.model.node import Node
@@ -9,6 +11,8 @@ from springtide.model.resources import Resources
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import DecodeCache
+
+_RELEASE: Final = re.compile(r"v1\.([0-9]{1,3})\.")
 
 
 def to_node(node: schema.Node, cache: DecodeCache) -> Node:
@@ -34,7 +38,15 @@ def to_node(node: schema.Node, cache: DecodeCache) -> Node:
         internal_ip=next(
             (entry.address for entry in status.addresses if entry.type == "InternalIP"), ""
         ),
+        kubelet_minor=minor_of(status.node_info.kubelet_version),
     )
+
+
+@lru_cache(maxsize=64)
+def minor_of(version: str) -> int:
+    """Return 38 for a version such as `v1.38.0-eks-1`, and 0 for one that is not Kubernetes'."""
+    match = _RELEASE.match(version)
+    return int(match[1]) if match else 0
 
 
 def _ready_since(conditions: Sequence[schema.NodeCondition]) -> str:

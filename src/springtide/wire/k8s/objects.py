@@ -19,6 +19,7 @@ from springtide.model import gang
 from springtide.model.capacity_request import TemplateRef
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.gang import GANG_SCHEDULER
+from springtide.model.kubernetes_version import newest_minor
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.pod_selectors import PodSelectors
@@ -36,9 +37,11 @@ from springtide.wire.k8s.class_admission import apply_classes, resolve_priority
 from springtide.wire.k8s.custom_objects import CustomObject, to_custom_object
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed, decode_untyped
 from springtide.wire.k8s.dra import COMPUTE_DOMAIN, DraCollector
+from springtide.wire.k8s.dra_fields import decode_device_object
 from springtide.wire.k8s.helm_hooks import is_recreated
 from springtide.wire.k8s.kinds import (
     API_KINDS,
+    CLAIMS,
     CUSTOM_DECODER,
     DECODERS,
     KINDS_BY_SCHEMA,
@@ -223,7 +226,8 @@ class ObjectCollector:
         obj: Object
         try:
             if (decoder := DECODERS.get((group, kind))) is not None:
-                obj = decode_typed(raw, decoder)
+                decode = decode_device_object if group == CLAIMS else decode_typed
+                obj = decode(raw, decoder)
             else:
                 obj = replace(decode_typed(raw, CUSTOM_DECODER), api_version=f"{group}/", kind=kind)
         except MalformedObjectError as error:
@@ -609,7 +613,8 @@ class ObjectCollector:
             from springtide.wire.k8s.controllers.updates import Updates  # noqa: PLC0415 - as above
 
             stored, last = self._workloads.stored, self.applied.last
-            update = Updates(stored, self._workload_json, self.rejections, last).apply
+            minor = newest_minor(self.nodes.values())
+            update = Updates(stored, self._workload_json, self.rejections, last, minor).apply
         all_missing = list(
             find_missing(entries, runtimes, pods.values(), self.cache, self.problems, update=update)
         )

@@ -1,15 +1,18 @@
 """Converts ResourceSlices, DeviceClasses and DeviceTaintRules.
 
-An attribute without a domain gets the driver's. List attributes are ignored, as kube-scheduler does
-by default. Invalid objects raise MalformedObjectError.
+An attribute without a domain gets the driver's. Invalid objects raise MalformedObjectError.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from operator import itemgetter
+from typing import Final
+
+from msgspec.structs import replace
 
 from springtide.base import quantity
 from springtide.base.quantity import Quantity
-from springtide.base.selectors import NodeSelectorTerm
+from springtide.base.selectors import NodeSelectorRequirement, NodeSelectorTerm
+from springtide.base.taints import Taint
 from springtide.model.resource_slices import (
     AttributeValue,
     CapacityRequestPolicy,
@@ -28,10 +31,12 @@ from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import dra_schema
 from springtide.wire.k8s.decode_cache import parse_resources
 
+_EVERYWHERE: Final = NodeScope(is_everywhere=True)
+
 
 def to_slice(obj: dra_schema.ResourceSlice) -> ResourceSlice:
     spec = obj.spec
-    return ResourceSlice(
+    part = ResourceSlice(
         name=obj.metadata.name,
         driver=spec.driver,
         pool=spec.pool.name,
@@ -49,35 +54,63 @@ def to_slice(obj: dra_schema.ResourceSlice) -> ResourceSlice:
             )
             for index, entry in enumerate(spec.shared_counters)
         ),
+        skipped_operations=spec.skip_node_operations,
     )
+    return _with_unknown_fields(part, obj.unknown_fields) if obj.unknown_fields else part
+
+
+def _with_unknown_fields(part: ResourceSlice, paths: Sequence[str]) -> ResourceSlice:
+    """Give each path to its device, or else to the slice."""
+    own = tuple(path for path in paths if not path.startswith("spec.devices["))
+    devices = []
+    for index, device in enumerate(part.devices):
+        fields = tuple(path for path in paths if path.startswith(f"spec.devices[{index}]."))
+        scope = _widened(device.scope, fields) if part.is_per_device else device.scope
+        devices.append(replace(device, scope=scope, unknown_fields=fields))
+    scope = part.scope if part.is_per_device else _widened(part.scope, own)
+    return replace(part, scope=scope, devices=tuple(devices), unknown_fields=own)
+
+
+def _widened(scope: NodeScope | None, unknown_fields: Sequence[str]) -> NodeScope | None:
+    """Return any node that may have a device. An unknown field may be a new way to select nodes."""
+    if unknown_fields and (scope is None or ".nodeSelector." in "".join(unknown_fields)):
+        return _EVERYWHERE
+    return scope
 
 
 def to_device_class(obj: dra_schema.DeviceClass) -> DeviceClass:
+    selectors = obj.spec.selectors
+    if obj.unknown_fields:
+        # Nothing is left of a selector of an unknown type.
+        selectors = tuple(item for item in selectors if item.cel and item.cel.expression)
     return DeviceClass(
         name=obj.metadata.name,
-        selectors=to_selectors(obj.spec.selectors, path="spec.selectors"),
+        selectors=to_selectors(selectors, path="spec.selectors"),
         extended_resource=obj.spec.extended_resource_name or "",
         created=obj.metadata.creation_timestamp or "",
+        unknown_fields=obj.unknown_fields,
     )
 
 
 def to_taint_rule(obj: dra_schema.DeviceTaintRule) -> TaintRule:
     spec = obj.spec
-    if spec.taint is None:
+    if spec.taint is None and not obj.unknown_fields:
         raise MalformedObjectError("spec.taint", "required field is missing; add it.")
     selected = spec.device_selector or dra_schema.TaintSelector()
-    if selected.device_class_name or selected.selectors:
-        reason = (
-            "device classes and CEL selectors are not supported; select by driver, pool or device."
-        )
-        raise MalformedObjectError("spec.deviceSelector", reason)
     return TaintRule(
         name=obj.metadata.name,
-        taint=spec.taint,
+        taint=_taint(spec.taint or dra_schema.Taint(key="")),
         driver=selected.driver,
         pool=selected.pool,
         device=selected.device,
+        # An unknown field may be another way to select devices.
+        selects_nothing=spec.device_selector is None and not obj.unknown_fields,
+        unknown_fields=obj.unknown_fields,
     )
+
+
+def _taint(taint: dra_schema.Taint) -> Taint:
+    return Taint(key=taint.key, value=taint.value, effect=taint.effect)
 
 
 def to_selectors(selectors: Iterable[dra_schema.Selector], *, path: str) -> tuple[str, ...]:
@@ -95,9 +128,16 @@ def to_terms(selector: dra_schema.NodeSelector | None) -> tuple[NodeSelectorTerm
     if selector is None:
         return None
     return tuple(
-        NodeSelectorTerm(expressions=term.match_expressions, fields=term.match_fields)
+        NodeSelectorTerm(
+            expressions=tuple(map(_requirement, term.match_expressions)),
+            fields=tuple(map(_requirement, term.match_fields)),
+        )
         for term in selector.node_selector_terms
     )
+
+
+def _requirement(item: dra_schema.NodeRequirement) -> NodeSelectorRequirement:
+    return NodeSelectorRequirement(key=item.key, operator=item.operator, values=item.values)
 
 
 def _scope(obj: dra_schema.ResourceSliceSpec | dra_schema.BasicDevice) -> NodeScope | None:
@@ -133,7 +173,7 @@ def _device(device: dra_schema.Device, driver: str, *, path: str) -> SliceDevice
             for index, entry in enumerate(details.consumes_counters)
         ),
         scope=_scope(details),
-        taints=details.taints,
+        taints=tuple(map(_taint, details.taints)),
         allows_multiple=bool(details.allow_multiple_allocations),
         binds_to_node=bool(details.binds_to_node),
         binding_conditions=details.binding_conditions,
@@ -147,7 +187,10 @@ def _qualified_name(name: str, driver: str) -> str:
 
 def _value(entry: dra_schema.Attribute, path: str) -> AttributeValue | None:
     version = None if entry.version is None else VersionAttribute(entry.version)
-    values = [v for v in (entry.number, entry.flag, entry.string, version) if v is not None]
+    scalars = entry.number, entry.flag, entry.string, version
+    values: list[AttributeValue] = [value for value in scalars if value is not None]
+    versions = tuple(map(VersionAttribute, entry.versions))
+    values += [items for items in (entry.ints, entry.bools, entry.strings, versions) if items]
     if len(values) > 1:
         raise MalformedObjectError(path, "the attribute has values of several types; set only one.")
     return values[0] if values else None

@@ -25,6 +25,7 @@ from springtide.wire.go_regexp import MalformedPatternError, compile_pattern
 from springtide.wire.k8s import platforms
 from springtide.wire.k8s.cron_schedule import schedule_error
 from springtide.wire.k8s.kueue.topology import read_assignment
+from springtide.wire.k8s.nodes import minor_of
 from springtide.wire.k8s.pod_admission.namespace_policies import parse_selector
 from springtide.wire.k8s.visible_devices import REDACTED_ENTRY, exposes_devices
 from springtide.wire.snapshot import annotation_rules, fields, npu_reports, npu_words, statuses
@@ -141,6 +142,7 @@ class _Anonymizer:
                 pseudonyms.text(text) if schedule_error(text) else text
             ),
             "scaleUpBlockedBy": lambda text: text and _BLOCKED,
+            "kubeletVersion": lambda text: f"v1.{minor_of(text)}.0",
             "scopeName": self._enumerated,
             "ignoredResourceGroups": pseudonyms.domain,
             "uid": pseudonyms.uid,

@@ -277,3 +277,53 @@ def test_behind_volcano_nothing_is_evicted_for_dra_devices(form, expected):
     result = cluster.decide((behind_volcano(gang_input, read(cluster)), *tables))
 
     assert evicted(result) == expected
+
+
+def with_unknown_field(kind, *, nodes="ab"):
+    def edit(items):
+        for item in items:
+            if item["kind"] == kind and item["spec"].get("nodeName", "a") in nodes:
+                target = item["spec"]["devices"][0] if kind == "ResourceSlice" else item["spec"]
+                item["metadata"].setdefault("uid", kind)
+                target["novel"] = True
+
+    return edit
+
+
+@each_form
+@pytest.mark.parametrize("kind", ["ResourceSlice", "DeviceClass"])
+def test_nothing_is_evicted_for_devices_with_an_unknown_field(form, kind):
+    cluster = DraGangCluster(form, "ab")
+    cluster.add_job("train", 2)
+    cluster.cycle()
+    cluster.add_job("chat", spec=HIGH)
+    cluster.edit = with_unknown_field(kind)
+
+    result = cluster.decide()
+
+    assert not evicted(result)
+    assert f"Springtide does not know ({kind} spec." in result.waiting["default/chat"].message
+
+
+@each_form
+def test_device_with_an_unknown_field_is_passed_over_for_another(form):
+    cluster = DraGangCluster(form, "ab")
+    cluster.edit = with_unknown_field("ResourceSlice", nodes="a")
+    cluster.add_job("train")
+    cluster.add_job("late")
+
+    result = cluster.cycle()
+
+    assert {*cluster.nodes_of("train"), *cluster.nodes_of("late")} - {"", None} == {"b"}
+    assert "does not know" in str(result.waiting)
+
+
+@each_form
+def test_victims_still_make_room_on_the_devices_that_are_understood(form):
+    cluster = DraGangCluster(form, "a")
+    cluster.add_job("train")
+    cluster.cycle()
+    cluster.add_job("chat", 1, {GPU: 7}, spec=HIGH)
+    cluster.edit = with_unknown_field("ResourceSlice")
+
+    assert evicted(cluster.decide()) == ["train-0"]

@@ -29,6 +29,8 @@ from springtide.model.resource_slices import (
     TaintRule,
     VersionAttribute,
 )
+from springtide.wire.config.template_slices import read_slices, slice_entries
+from springtide.wire.origin import Origin
 from tests.support.builders.decoded import read
 from tests.support.builders.records import term
 
@@ -128,6 +130,7 @@ def test_all_device_fields_are_decoded() -> None:
         attributes=(
             ("d.io/healthy", False),
             ("d.io/index", 0),
+            ("d.io/listed", (1,)),
             ("d.io/model", "a100"),
             ("other.io/version", VersionAttribute("1.2.3")),
         ),
@@ -386,14 +389,6 @@ REQUEST = "spec.devices.requests[0]"
             "set `cel.expression`",
         ),
         (dra_object("DeviceTaintRule", spec={}), "spec.taint", "add it"),
-        (
-            dra_object(
-                "DeviceTaintRule",
-                spec={"deviceSelector": {"deviceClassName": "gpu"}, "taint": {"key": "bad"}},
-            ),
-            "spec.deviceSelector",
-            "select by driver, pool or device",
-        ),
         (resource_claim({"name": "r"}), REQUEST, "set `exactly` or `firstAvailable`"),
         (
             resource_claim({"name": "r", "exactly": {"allocationMode": "Some"}}),
@@ -429,3 +424,27 @@ def test_an_object_that_is_given_twice_counts_once() -> None:
 
     assert [problem.object for problem in decoded.problems] == ["ResourceSlice/x"]
     assert decoded.device_objects.slices["x"].scope == NodeScope(node_name="n")
+
+
+@pytest.mark.parametrize(
+    ("selector", "selects_nothing"), [(None, True), ({}, False), ({"all": True}, False)]
+)
+def test_only_a_taint_rule_without_a_selector_selects_nothing(
+    selector: Any, *, selects_nothing: bool
+) -> None:
+    rule = dra_object("DeviceTaintRule", spec={"deviceSelector": selector, "taint": {"key": "bad"}})
+
+    (parsed,) = devices(rule).taint_rules.values()
+
+    assert (parsed.selects_nothing, parsed.unknown_fields) == (selects_nothing, ())
+
+
+def test_stored_template_keeps_lists_and_stays_unknown() -> None:
+    lists = {"a": {"ints": [1]}, "b": {"bools": [True]}, "c": {"strings": ["x"]}, "d": {"versions": ["1.0.0"]}}  # fmt: skip
+    part = devices(resource_slice({"name": "d0", "attributes": lists}, novel=1)).slices["x"]
+
+    (restored,) = read_slices(slice_entries([part]), origin=Origin(source="status"), path=())
+
+    assert len(part.devices[0].attributes) == len(lists)
+    assert restored.devices[0].attributes == part.devices[0].attributes
+    assert restored.devices[0].unknown_fields == ("spec.devices[0].unknown.novel",)

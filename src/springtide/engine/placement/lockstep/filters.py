@@ -210,7 +210,7 @@ def _spreads(scope: Scope, index: PodLabelIndex) -> Iterator[_Spread]:
             if number in by_key[constraint.topology_key]:
                 raise NotModelledError
             query, selects_itself = (
-                spread_query(selector, info),
+                spread_query(selector, info, scope.ledger),
                 selector.matches(dict(info.labels)),
             )
             by_key[constraint.topology_key][number] = constraint, query, counted, selects_itself

@@ -164,7 +164,7 @@ class _Spread:
                 labelled &= topology_domains(ledger, constraint.topology_key)[0] != 0
             is_scored[number] = labelled[rows]
             for constraint, selector in constraints:
-                key, query = constraint.topology_key, spread_query(selector, info)
+                key, query = constraint.topology_key, spread_query(selector, info, ledger)
                 if number in terms[key]:
                     raise NotModelledError
                 counted = has_label = topology_domains(ledger, key)[0] != 0

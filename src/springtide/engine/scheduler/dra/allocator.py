@@ -1,6 +1,6 @@
 """Cluster-wide DRA state: device pools, and the cached evaluators of claims on them."""
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
 from springtide.engine.scheduler.dra.evaluator import ClaimsEvaluator
@@ -23,6 +23,8 @@ from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.resource_claims import ClaimContent, DraObjects
+from springtide.model.resource_slices import UnknownField
+from springtide.model.resources import lookup
 
 EVALUATORS_MAX: Final = 256
 
@@ -107,6 +109,22 @@ class ClaimAllocator:
         views = self.pool_index.for_node(template, template.name).views
         return [] if evaluator is None else evaluator.unknown(views)
 
+    def unknown_fields(
+        self, spec: PodSpec, resolved: ResolvedClaims, nodes: Iterable[Node]
+    ) -> Iterator[tuple[str, UnknownField]]:
+        """Yield the nodes on which a field that Springtide does not know may decide on a pod."""
+        own = tuple(claim.content for claim in resolved.claims if claim.allocation is None)
+        extended = sorted(extended_names(spec).intersection(self.classes))
+        for node in nodes if own or extended else ():
+            backed = [name for name in extended if not _advertises(node, name)]
+            contents = (*own, self.extended_claim(spec, backed)) if backed else own
+            try:
+                evaluator = self.evaluator(contents)
+            except UnknownDeviceClassError:
+                return
+            if unknown := evaluator.unknown_field(self.pool_index.for_node(node, node.name)):
+                yield node.name, unknown
+
     def _evaluator_of(self, spec: PodSpec, resolved: ResolvedClaims) -> ClaimsEvaluator | None:
         """Return the evaluator for a node without a device plugin, or None if a class is missing."""
         contents = [claim.content for claim in resolved.claims if claim.allocation is None]
@@ -116,3 +134,8 @@ class ClaimAllocator:
             return self.evaluator(tuple(contents))
         except UnknownDeviceClassError:
             return None
+
+
+def _advertises(node: Node, resource: str) -> bool:
+    amount = lookup(node.allocatable, resource)
+    return amount is not None and amount.nano > 0

@@ -31,6 +31,23 @@ def consumption(device: SliceDevice, requested: Mapping[str, int]) -> CapacityAm
     return amounts
 
 
+def as_published(amounts: Mapping[str, int], device: SliceDevice, driver: str) -> CapacityAmounts:
+    """Spell the names as the device does. With and without the driver's domain, a name is the same."""
+    prefix = f"{driver}/"
+    published = {item.name.removeprefix(prefix): item.name for item in device.capacity}
+    renamed: CapacityAmounts = {}
+    for name, amount in amounts.items():
+        key = published.get(name.removeprefix(prefix), name)
+        renamed[key] = renamed.get(key, 0) + amount
+    return renamed
+
+
+def is_large_enough(device: SliceDevice, requested: Mapping[str, int]) -> bool:
+    """Return whether a device has these capacities, whatever its policies say."""
+    sizes = {item.name: item.value.nano for item in device.capacity}
+    return all(name in sizes and amount <= sizes[name] for name, amount in requested.items())
+
+
 def has_capacity(device: SliceDevice, amounts: CapacityAmounts, used: Mapping[str, int]) -> bool:
     """Return whether `amounts` fits in addition to `used`."""
     return all(

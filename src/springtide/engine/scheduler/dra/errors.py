@@ -11,5 +11,5 @@ class ClaimAllocationError(SpringtideError):
     """The claims cannot be evaluated on this node, which aborts the scheduling attempt."""
 
 
-class SearchLimitError(SpringtideError):
-    """The search exceeded its step or depth limit."""
+class NodeFailureError(SpringtideError):
+    """The search cannot finish on this node, as at its step limit. Other nodes are still tried."""

@@ -19,7 +19,7 @@ from springtide.engine.scheduler.dra.capacity import CapacityAmounts
 from springtide.engine.scheduler.dra.errors import (
     CANNOT_ALLOCATE,
     ClaimAllocationError,
-    SearchLimitError,
+    NodeFailureError,
 )
 from springtide.engine.scheduler.dra.pool_index import NodePools, PoolIndex
 from springtide.engine.scheduler.dra.pools import PoolView
@@ -33,10 +33,14 @@ from springtide.engine.scheduler.dra.search import STEPS_MAX, DeviceSearch, Solu
 from springtide.engine.scheduler.dra.search_state import ChosenDevice
 from springtide.engine.scheduler.dra.selectors import SelectorCache
 from springtide.engine.scheduler.dra.shortfall import Condition, DeviceCount, NodeDevices
-from springtide.engine.scheduler.dra.unknowns import unknown_properties
+from springtide.engine.scheduler.dra.unknowns import (
+    unknown_in_classes,
+    unknown_in_devices,
+    unknown_properties,
+)
 from springtide.model.claim_usage import UNUSED, DevicePoolUsage
 from springtide.model.device_requests import class_resource
-from springtide.model.resource_slices import PoolName
+from springtide.model.resource_slices import PoolName, UnknownField
 
 NOT_ALL_TOGETHER: Final = "each request can be satisfied alone, but not all together"
 ENOUGH_DEVICES: Final = "there are enough devices, but too few of them meet the constraint"
@@ -110,6 +114,7 @@ class ClaimsEvaluator:
         self._claims = claims
         self._selector_cache = selector_cache
         self.referenced_names = names_referenced_by(claims)
+        self.unknown_class_field = unknown_in_classes(claims)
         self._cache: dict[_NodeKey, _CacheEntry] = {}
         self._counts: dict[_NodeKey, DeviceCount] = {}
         self._may_fail: bool | None = None
@@ -200,8 +205,15 @@ class ClaimsEvaluator:
         devices = [device for view in views for device, _ in view.devices]
         return unknown_properties(self._claims, devices, self._selector_cache)
 
+    def unknown_field(self, pools: NodePools) -> UnknownField | None:
+        """Return a field that Springtide does not know, and that may decide on the claims on a node."""
+        return self.unknown_class_field or unknown_in_devices(
+            self._claims, pools.views, self._selector_cache
+        )
+
     def _devices(self, pools: NodePools, usage: UsageOf) -> NodeDevices:
-        return NodeDevices(self._claims, pools.views, usage, self._selector_cache)
+        views = () if self.unknown_class_field else pools.views
+        return NodeDevices(self._claims, views, usage, self._selector_cache)
 
     def _is_lasting(self, pools: NodePools) -> bool:
         return self.evaluate(pools, _unused).reason == CANNOT_ALLOCATE
@@ -228,9 +240,16 @@ class ClaimsEvaluator:
         key = self._key(pools, usage)
         entry = self._cache.get(key)
         if entry is None:
+            if self.unknown_class_field:
+                return _CacheEntry(ClaimsResult(reason=self.unknown_class_field.reason))
             entry = self._search(pools.views, usage)
             if entry.result.is_error:
                 return entry
+            if entry.result.reason == CANNOT_ALLOCATE and (unknown := self.unknown_field(pools)):
+                # If the other devices would do once they are free, the node is merely full.
+                is_unused = all(use == UNUSED for use in key[1])
+                if is_unused or self.evaluate(pools, _unused).reason:
+                    entry = _CacheEntry(ClaimsResult(reason=unknown.reason))
             if len(self._cache) >= RESULTS_MAX:
                 self._cache.clear()
             self._cache[key] = entry
@@ -250,7 +269,7 @@ class ClaimsEvaluator:
             solution = search.find()
         except ClaimAllocationError as error:
             return _CacheEntry(ClaimsResult(reason=str(error), is_error=True))
-        except SearchLimitError as error:
+        except NodeFailureError as error:
             return _CacheEntry(ClaimsResult(reason=str(error)))
         if solution is not None:
             return _CacheEntry(

@@ -20,11 +20,12 @@ from springtide.model.resource_claims import (
     ClaimAllocation,
     ClaimContent,
     ClaimDeviceRequest,
+    ClaimTemplate,
     DraObjects,
     ExactRequest,
     ResourceClaim,
 )
-from springtide.model.resource_slices import DeviceClass
+from springtide.model.resource_slices import DeviceClass, UnknownField
 
 
 class ResolvedClaim(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,6 +76,22 @@ def resolve_claims(pod: Pod, objects: DraObjects) -> ResolvedClaims:
         if resolved is not None:
             claims.append(resolved)
     return ResolvedClaims(claims=tuple(claims), devices=claimed_devices(claims, objects))
+
+
+def unknown_in_claims(pod: Pod, objects: DraObjects) -> UnknownField | None:
+    """Return an unknown field of a pod's claims, or of the templates of those that do not exist yet."""
+    generated = dict(pod.made_claims)
+    for reference in pod.spec.device_claims:
+        name = reference.claim or generated.get(reference.name)
+        source: ResourceClaim | ClaimTemplate | None
+        if name is None:
+            source = objects.templates.get(f"{pod.namespace}/{reference.template}")
+        else:
+            source = objects.claims.get(f"{pod.namespace}/{name}")
+        if source and source.content.unknown_fields:
+            kind = "ResourceClaimTemplate" if name is None else "ResourceClaim"
+            return UnknownField(kind=kind, name=source.key, path=source.content.unknown_fields[0])
+    return None
 
 
 def first_choices(claims: Iterable[ResolvedClaim]) -> Iterable[ClaimDeviceRequest]:

@@ -20,7 +20,7 @@ from springtide.engine.scheduler.dra.pools import (
 from springtide.engine.scheduler.dra.selector_analysis import referenced_attributes
 from springtide.model.node import Node
 from springtide.model.resource_claims import DraObjects
-from springtide.model.resource_slices import PoolName, ResourceSlice, SliceDevice, TaintRule
+from springtide.model.resource_slices import PoolName, ResourceSlice, TaintRule
 
 NODE_POOLS_MAX: Final = 1 << 17
 _SPARE_NODES: Final = 8192
@@ -152,23 +152,29 @@ def _content(view: PoolView, names: frozenset[str] | None, *, is_local: bool) ->
     if not is_local:
         reachable = tuple(device.position for device, is_reachable in view.devices if is_reachable)
         visible = tuple(device.position for device, _ in view.devices)
-        return view.pool.name, visible, reachable
+        return view.pool.name, view.can_skip, view.has_1_38_rules, visible, reachable
     pool = view.pool
     return (
         pool.name.driver,
+        view.can_skip,
+        view.has_1_38_rules,
         pool.is_incomplete,
         pool.error,
         tuple(
             (name, tuple(sorted(counters.items())))
             for name, counters in sorted(pool.counters.items())
         ),
-        tuple(_device(candidate.device, names) for candidate, _ in view.devices),
+        tuple(_device(candidate, names) for candidate, _ in view.devices),
     )
 
 
-def _device(device: SliceDevice, names: frozenset[str] | None) -> Hashable:
+def _device(candidate: PoolDevice, names: frozenset[str] | None) -> Hashable:
     """Return a key with everything in a device that can affect a search."""
+    device = candidate.device
     return (
+        candidate.skips_operations,
+        candidate.unknown and candidate.unknown.reason,
+        bool(device.unknown_fields),
         device.name,
         referenced_attributes(device, names),
         device.capacity,

@@ -12,6 +12,7 @@ from msgspec.structs import replace
 
 from springtide.base.selectors import any_term_matches
 from springtide.model.claim_usage import DeviceId
+from springtide.model.kubernetes_version import V1_38
 from springtide.model.node import Node
 from springtide.model.resource_slices import (
     CounterSet,
@@ -21,13 +22,19 @@ from springtide.model.resource_slices import (
     ResourceSlice,
     SliceDevice,
     TaintRule,
+    UnknownField,
 )
 
 NO_SCOPE: Final = NodeScope()
+SKIP_FEATURE: Final = "DRAOptionalNodeOperations"
+"""The feature that a node declares if its kubelet honors `skipNodeOperations`."""
 
 
 class PoolDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """A device and its `position` in its pool. Its taints include those of the `rules`."""
+    """A device and its `position` in its pool. Its taints include those of the `rules`.
+
+    It is never allocated if an `unknown` field bears on it, in its slice, its pool or a rule.
+    """
 
     id: DeviceId
     pool: PoolName
@@ -37,6 +44,8 @@ class PoolDevice(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     scope: NodeScope
     is_per_device: bool = False
     rules: tuple[TaintRule, ...] = ()
+    skips_operations: bool = False
+    unknown: UnknownField | None = None
 
     @property
     def text(self) -> str:
@@ -62,6 +71,7 @@ class ResourcePool(msgspec.Struct, frozen=True, kw_only=True, eq=False):
     error: str = ""
     counters: dict[str, dict[str, int]] = {}
     needs_binding: bool = False
+    has_unknown: bool = False
 
     @property
     def candidates(self) -> Iterable[PoolDevice]:
@@ -75,10 +85,15 @@ class ResourcePool(msgspec.Struct, frozen=True, kw_only=True, eq=False):
 
 
 class PoolView(msgspec.Struct, frozen=True, eq=False):
-    """The devices of a pool visible to a node, each with whether it is accessible."""
+    """The devices of a pool visible to a node, each with whether it is accessible.
+
+    The node `can_skip` operations, and it may show that the allocator `has_1_38_rules`.
+    """
 
     pool: ResourcePool
     devices: tuple[tuple[PoolDevice, bool], ...]
+    can_skip: bool = False
+    has_1_38_rules: bool = False
 
 
 def pools_of(
@@ -113,7 +128,11 @@ def pool_view(pool: ResourcePool, node: Node, *, name: str = "") -> PoolView | N
         reachable = [is_in_scope(device.scope, node, name=name) for device in part]
         if any(reachable):
             devices.extend(zip(part, reachable, strict=True))
-    return PoolView(pool, tuple(devices)) if devices else None
+    if not devices:
+        return None
+    # No description of a template has features. Its driver is taken to suit its kubelet.
+    can_skip = SKIP_FEATURE in node.declared_features or bool(node.device_slices)
+    return PoolView(pool, tuple(devices), can_skip, node.kubelet_minor >= V1_38)
 
 
 def is_in_scope(scope: NodeScope, node: Node, *, name: str) -> bool:
@@ -129,10 +148,11 @@ def _pool(
 ) -> ResourcePool:
     parts: list[tuple[NodeScope | None, tuple[PoolDevice, ...]]] = []
     position = 0
+    unknown = _unknown_in_pool(slices)
     for resource_slice in slices:
         scope = None if resource_slice.is_per_device else resource_slice.scope or NO_SCOPE
         part = tuple(
-            _candidate(name, position + index, device, scope, rules)
+            _candidate(name, position + index, device, resource_slice, rules=rules, unknown=unknown)
             for index, device in enumerate(resource_slice.devices)
         )
         position += len(part)
@@ -154,26 +174,49 @@ def _pool(
             for resource_slice in slices
             for device in resource_slice.devices
         ),
+        has_unknown=any([device.unknown for _, part in parts for device in part]),  # noqa: C419 - fewer calls
     )
+
+
+def _unknown_in_pool(slices: Sequence[ResourceSlice]) -> UnknownField | None:
+    """Return an unknown field that may bear on all devices: a slice's own, or a partition's."""
+    for part in slices:
+        if part.unknown_fields:
+            return UnknownField(kind="ResourceSlice", name=part.name, path=part.unknown_fields[0])
+        for device in part.devices:
+            if device.unknown_fields and device.consumes:
+                path = device.unknown_fields[0]
+                return UnknownField(kind="ResourceSlice", name=part.name, path=path)
+    return None
 
 
 def _candidate(
     name: PoolName,
     position: int,
     device: SliceDevice,
-    scope: NodeScope | None,
+    part: ResourceSlice,
+    *,
     rules: Sequence[TaintRule],
+    unknown: UnknownField | None,
 ) -> PoolDevice:
     applying = tuple([rule for rule in rules if _applies_to(rule, name, device.name)])
+    for rule in applying:
+        if rule.unknown_fields:
+            path = rule.unknown_fields[0]
+            unknown = UnknownField(kind="DeviceTaintRule", name=rule.name, path=path)
+    if device.unknown_fields:
+        unknown = UnknownField(kind="ResourceSlice", name=part.name, path=device.unknown_fields[0])
     return PoolDevice(
         id=(name.driver, name.pool, device.name),
         pool=name,
         position=position,
         device=_tainted(device, applying),
         properties=device_properties(name.driver, device),
-        scope=scope if scope is not None else device.scope or NO_SCOPE,
-        is_per_device=scope is None,
+        scope=(device.scope if part.is_per_device else part.scope) or NO_SCOPE,
+        is_per_device=part.is_per_device,
         rules=applying,
+        skips_operations=bool(part.skipped_operations),
+        unknown=unknown,
     )
 
 
@@ -195,7 +238,8 @@ def _qualified_name(name: str, driver: str) -> str:
 
 def _applies_to(rule: TaintRule, name: PoolName, device: str) -> bool:
     return (
-        rule.driver in {None, name.driver}
+        not rule.selects_nothing
+        and rule.driver in {None, name.driver}
         and rule.pool in {None, name.pool}
         and rule.device in {None, device}
     )
@@ -218,6 +262,8 @@ def _validation_error(slices: Sequence[ResourceSlice], counters: Sequence[Counte
     }
     if len(sets) < len(counters):
         return "two counter sets have the same name"
+    if any(amount.nano < 0 for item in counters for _, amount in item.counters):
+        return "a counter is negative"
     consumed = (
         use
         for resource_slice in slices
@@ -229,4 +275,6 @@ def _validation_error(slices: Sequence[ResourceSlice], counters: Sequence[Counte
             return f"unknown counter set {use.name}"
         if any(counter not in sets[use.name] for counter, _ in use.counters):
             return f"a counter of the set {use.name} does not exist"
+        if [amount for _, amount in use.counters if amount.nano < 0]:
+            return f"a device consumes a negative amount of the set {use.name}"
     return ""

@@ -12,21 +12,21 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from springtide.engine.scheduler.dra import capacity
-from springtide.engine.scheduler.dra.errors import ClaimAllocationError, SearchLimitError
+from springtide.engine.scheduler.dra.errors import ClaimAllocationError, NodeFailureError
 from springtide.engine.scheduler.dra.pools import PoolDevice, PoolView
 from springtide.engine.scheduler.dra.requests import PreparedClaim, RequestAlternative
 from springtide.engine.scheduler.dra.search_state import ChosenDevice, SearchState
 from springtide.engine.scheduler.dra.selectors import SelectorCache
 from springtide.model.claim_usage import DeviceId, DevicePoolUsage
 from springtide.model.resource_claims import ALL, DEVICES_MAX
-from springtide.model.resource_slices import PoolName
+from springtide.model.resource_slices import PoolName, VersionAttribute
 
 STEPS_MAX: Final = 50_000
 DEPTH_MAX: Final = 500
 """Recursion limit: one level per device and several per request."""
 LEVELS_PER_REQUEST: Final = 6
 TIMED_OUT: Final = "timed out trying to allocate devices"
+_INEXACT: Final = frozenset({tuple, VersionAttribute})
 
 Solution = tuple[tuple[ChosenDevice, ...], ...]
 """The devices of each claim."""
@@ -66,7 +66,7 @@ class DeviceSearch:
         """Return the devices of each claim, or None if there is no solution."""
         depth = sum(self._depth(claim) for claim in self._claims)
         if depth > DEPTH_MAX:
-            raise SearchLimitError(TIMED_OUT)
+            raise NodeFailureError(TIMED_OUT)
         return tuple(map(tuple, self._state.by_claim)) if self._allocate_claim(0) else None
 
     # Counting
@@ -93,9 +93,16 @@ class DeviceSearch:
         for view in self._views:
             _require_complete(view, claim, alternative)
             for candidate, is_reachable in view.devices:
-                if self._selects(claim, alternative, candidate, is_reachable=is_reachable) and (
-                    capacity.consumption(candidate.device, alternative.capacity) is not None
-                ):
+                if candidate.unknown:
+                    # The request fails if it may need such a device, which is never taken.
+                    may_select = self._selector_cache.may_select(alternative.selectors, candidate)
+                    is_needed = is_reachable and may_select
+                else:
+                    is_needed = (
+                        self._selects(claim, alternative, candidate, is_reachable=is_reachable)
+                        and self._state.consumption(alternative, candidate) is not None
+                    )
+                if is_needed:
                     devices.append(candidate)
         self._all[id(alternative)] = devices
         return len(devices)
@@ -144,6 +151,8 @@ class DeviceSearch:
         count = alternative.request.count
         if len(selected) < count:
             return True
+        if self._state.only_looks(alternative):
+            return False
         groups = _matching_groups(prepared, alternative, selected)
         return count > 1 and all(self._state.count_max(group) < count for group in groups)
 
@@ -218,7 +227,7 @@ class DeviceSearch:
     def _fits_claim_limit(self, claim: int, count: int) -> bool:
         self.steps += 1
         if self.steps > self._steps_max:
-            raise SearchLimitError(TIMED_OUT)
+            raise NodeFailureError(TIMED_OUT)
         return len(self._state.by_claim[claim]) + count <= DEVICES_MAX
 
     def _may_take(
@@ -269,18 +278,24 @@ def _matching_groups(
     groups: dict[tuple[object, ...], list[PoolDevice]] = defaultdict(list)
     for device in devices:
         attributes = device.properties.attributes
-        groups[tuple(attributes.get(name) for name in names)].append(device)
+        values = tuple([attributes.get(name) for name in names])
+        # Lists and versions may match without being equal.
+        if not _INEXACT.isdisjoint(map(type, values)):
+            return [list(devices)]
+        groups[values].append(device)
     return groups.values()
 
 
 def _require_complete(
     view: PoolView, claim: PreparedClaim, alternative: RequestAlternative
 ) -> None:
-    """Raise if an `All` request meets an incomplete or invalid pool."""
+    """Raise if an `All` request meets an incomplete or invalid pool. Before 1.38, that aborted the attempt."""
     pool = view.pool
     if pool.is_incomplete or pool.error:
         state = "currently being updated" if pool.is_incomplete else "currently invalid"
         problem = f"asks for all devices, but resource pool {pool.name.text} is {state}"
-        raise ClaimAllocationError(
-            f"claim {claim.label}, request {alternative.last_name}: {problem}"
-        )
+        text = f"request {alternative.last_name}"
+        if view.has_1_38_rules:
+            # Nodes with equal devices share this result, so it names no pool.
+            raise NodeFailureError(f"{text}: asks for all devices, but a resource pool is {state}")
+        raise ClaimAllocationError(f"claim {claim.label}, {text}: {problem}")

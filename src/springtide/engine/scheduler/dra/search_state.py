@@ -3,6 +3,10 @@
 A device is free unless it is in use or chosen for another request. A device that allows multiple
 allocations is shared until its capacity runs out, but is never chosen twice for one request. Admin
 access ignores other users.
+
+Since Kubernetes 1.38, admin access also ignores capacity and counters, and keeps no device from the
+pod's other claims. A request may name a capacity with or without its driver's domain, and versions
+that differ only in their build metadata are equal.
 """
 
 from collections import defaultdict
@@ -18,9 +22,9 @@ from springtide.engine.scheduler.dra.pools import PoolDevice, PoolView, Resource
 from springtide.engine.scheduler.dra.requests import PreparedClaim, RequestAlternative
 from springtide.model.claim_usage import DeviceId, DevicePoolUsage
 from springtide.model.resource_claims import DeviceConstraint
-from springtide.model.resource_slices import AttributeValue, PoolName
+from springtide.model.resource_slices import AttributeScalar, PoolName, VersionAttribute
 
-TypedValue = tuple[type, AttributeValue]
+TypedValues = frozenset[tuple[type, AttributeScalar]]
 
 
 class PoolCounters:
@@ -72,14 +76,17 @@ class PoolCounters:
 class ConstraintTracker:
     """Tracks a matchAttribute or distinctAttribute constraint during a search.
 
-    A device that lacks the attribute never satisfies the constraint.
+    A device that lacks the attribute never satisfies the constraint. Lists match if one value is in
+    all of them, and are distinct if no value is in two. A single value counts as a list of one.
     """
 
-    __slots__ = ("_constraint", "_values")
+    __slots__ = ("_constraint", "_ignores_builds", "_values")
 
-    def __init__(self, constraint: DeviceConstraint) -> None:
+    def __init__(self, constraint: DeviceConstraint, *, ignores_builds: bool = False) -> None:
         self._constraint = constraint
-        self._values: list[TypedValue] = []
+        self._ignores_builds = ignores_builds
+        # After each device: the values that any device has if they must differ, else that all have.
+        self._values: list[TypedValues] = []
 
     def add(self, request: str, candidate: PoolDevice) -> bool:
         """Try to add a device for a request (`name` or `name/alternative`)."""
@@ -88,16 +95,27 @@ class ConstraintTracker:
         value = candidate.properties.attributes.get(self._constraint.attribute)
         if value is None:
             return False
-        typed = (type(value), value)
-        if self._values and self._constraint.is_distinct == (typed in self._values):
-            return False
-        self._values.append(typed)
+        items = value if isinstance(value, tuple) else (value,)
+        if self._ignores_builds and isinstance(items[0], VersionAttribute):
+            items = tuple(map(_without_build, items))
+        values = frozenset([(type(item), item) for item in items])
+        if self._values:
+            common = values & self._values[-1]
+            if self._constraint.is_distinct == bool(common):
+                return False
+            values = common or values | self._values[-1]
+        self._values.append(values)
         return True
 
     def remove(self, request: str) -> None:
         """Remove the last device added."""
         if self._constraint.applies_to(request):
             self._values.pop()
+
+
+def _without_build(version: AttributeScalar) -> AttributeScalar:
+    assert isinstance(version, VersionAttribute)
+    return VersionAttribute(version.text.partition("+")[0])
 
 
 def add_to_constraints(
@@ -135,19 +153,25 @@ class SearchState:
         self._in_use = {name: use.in_use for name, use in self._use.items()}
         self._counters: dict[PoolName, PoolCounters] = {}
         self._initial_counters: dict[PoolName, PoolCounters] = {}
+        self._can_skip = bool(views) and views[0].can_skip
+        self.has_1_38_rules = is_new = bool(views) and views[0].has_1_38_rules
         self._trackers = [
-            [ConstraintTracker(constraint) for constraint in claim.constraints] for claim in claims
+            [ConstraintTracker(item, ignores_builds=is_new) for item in claim.constraints]
+            for claim in claims
         ]
         self._users: dict[DeviceId, list[int]] = {}
+        self._onlookers: dict[DeviceId, list[int]] = {}
         self.by_claim: list[list[ChosenDevice]] = [[] for _ in claims]
 
     def is_free(self, claim: int, alternative: RequestAlternative, candidate: PoolDevice) -> bool:
         """Return whether the device is still available to this request."""
         users = self._users.get(candidate.id, ())
+        if self._onlookers and claim in self._onlookers.get(candidate.id, ()):
+            return candidate.device.allows_multiple and not alternative.request.admin_access
         if alternative.request.admin_access:
             return claim not in users
         if candidate.device.allows_multiple:
-            return not any(
+            return self.is_available(alternative, candidate) and not any(
                 chosen.candidate is candidate and chosen.alternative is alternative
                 for chosen in self.by_claim[claim]
             )
@@ -155,13 +179,38 @@ class SearchState:
 
     def is_available(self, alternative: RequestAlternative, candidate: PoolDevice) -> bool:
         """Return whether the device is available, ignoring this search's choices."""
-        may_share = alternative.request.admin_access or candidate.device.allows_multiple
-        return may_share or candidate.device.name not in self._in_use[candidate.pool]
+        if alternative.request.admin_access:
+            return True
+        if candidate.device.allows_multiple:
+            return candidate.device.name not in self._use[candidate.pool].exclusive
+        return candidate.device.name not in self._in_use[candidate.pool]
+
+    def is_supported(self, candidate: PoolDevice) -> bool:
+        """Return whether the node's kubelet can run a pod with this device."""
+        return self._can_skip or not candidate.skips_operations
+
+    def only_looks(self, alternative: RequestAlternative) -> bool:
+        """Return whether a request takes nothing from its devices."""
+        return alternative.request.admin_access and self.has_1_38_rules
+
+    def consumption(
+        self, alternative: RequestAlternative, candidate: PoolDevice
+    ) -> capacity.CapacityAmounts | None:
+        """Return what a request consumes of a device, or None if even the unused device cannot serve it."""
+        requested, device = alternative.capacity, candidate.device
+        if requested and self.has_1_38_rules:
+            requested = capacity.as_published(requested, device, candidate.pool.driver)
+            if len(requested) < len(alternative.capacity):
+                return None  # The request names one capacity twice.
+        if alternative.request.admin_access and self.has_1_38_rules:
+            return {} if capacity.is_large_enough(device, requested) else None
+        return capacity.consumption(device, requested)
 
     def has_room(self, alternative: RequestAlternative, candidate: PoolDevice) -> bool:
         """Return whether other shares and partitions leave enough of the device's card."""
-        has_capacity = self._amounts(alternative, candidate) is not None
-        return has_capacity and self._counters_of(candidate).covers(candidate)
+        if self._amounts(alternative, candidate) is None:
+            return False
+        return self.only_looks(alternative) or self._counters_of(candidate).covers(candidate)
 
     def count_max(self, devices: Sequence[PoolDevice]) -> int:
         """Return an upper bound on how many of the devices fit, ignoring this search's choices."""
@@ -187,8 +236,11 @@ class SearchState:
         is_required: bool,
     ) -> bool:
         """Try to choose a device. If it `is_required`, a violated constraint raises an error."""
+        if candidate.unknown or (candidate.skips_operations and not self._can_skip):
+            return False
+        only_looks = alternative.request.admin_access and self.has_1_38_rules
         amounts = self._amounts(alternative, candidate)
-        if amounts is None or not self._counters_of(candidate).covers(candidate):
+        if amounts is None or not (only_looks or self._counters_of(candidate).covers(candidate)):
             return False
         if first_untolerated(candidate.device.taints, alternative.request.tolerations) is not None:
             return False
@@ -196,9 +248,12 @@ class SearchState:
             if is_required:
                 raise _constraint_error(self._claims[claim], alternative, candidate)
             return False
-        self._counters_of(candidate).take(candidate)
-        self._users.setdefault(candidate.id, []).append(claim)
-        is_shared = candidate.device.allows_multiple
+        if only_looks:
+            self._onlookers.setdefault(candidate.id, []).append(claim)
+        else:
+            self._counters_of(candidate).take(candidate)
+            self._users.setdefault(candidate.id, []).append(claim)
+        is_shared = candidate.device.allows_multiple and not only_looks
         consumed = amounts if is_shared else None
         self.by_claim[claim].append(
             ChosenDevice(alternative=alternative, candidate=candidate, consumed=consumed)
@@ -208,8 +263,11 @@ class SearchState:
     def undo(self, claim: int) -> None:
         """Undo the last choice for a claim."""
         chosen = self.by_claim[claim].pop()
-        self._users[chosen.candidate.id].pop()
-        self._counters_of(chosen.candidate).take(chosen.candidate, sign=-1)
+        if self.only_looks(chosen.alternative):
+            self._onlookers[chosen.candidate.id].pop()
+        else:
+            self._users[chosen.candidate.id].pop()
+            self._counters_of(chosen.candidate).take(chosen.candidate, sign=-1)
         for tracker in self._trackers[claim]:
             tracker.remove(chosen.alternative.name)
 
@@ -217,10 +275,11 @@ class SearchState:
         self, alternative: RequestAlternative, candidate: PoolDevice
     ) -> capacity.CapacityAmounts | None:
         """Return what the request consumes, None if there is not enough."""
-        amounts = capacity.consumption(candidate.device, alternative.capacity)
-        if amounts is None or not candidate.device.allows_multiple:
+        amounts = self.consumption(alternative, candidate)
+        if amounts is None or not candidate.device.allows_multiple or self.only_looks(alternative):
             return amounts
-        used = dict(self._use[candidate.pool].consumed_capacity(candidate.device.name))
+        consumed = self._use[candidate.pool].consumed_capacity(candidate.device.name)
+        used = capacity.as_published(consumed, candidate.device, candidate.pool.driver)
         for chosen in (choice for claim in self.by_claim for choice in claim):
             if chosen.candidate is candidate and chosen.consumed is not None:
                 for name, amount in chosen.consumed.items():

@@ -28,6 +28,7 @@ _FUNCTIONS: Final = frozenset(
         "endsWith",
         "has",
         "hasValue",
+        "includes",
         "isGreaterThan",
         "isInteger",
         "isLessThan",

@@ -2,7 +2,7 @@
 
 Evaluation is lazy: class selectors run before request selectors, and only on devices that the
 search reaches. A selector error aborts the search. A template's device is not selected if that
-depends on a property that is unknown.
+depends on a property that is unknown. Nor is a device with an unknown field, which may be a value.
 """
 
 from typing import Final, Protocol
@@ -53,6 +53,10 @@ class SelectorCache:
                 return False
         return True
 
+    def may_select(self, expressions: tuple[str, ...], candidate: PoolDevice) -> bool:
+        """Return whether no expression is sure to reject a device."""
+        return all(self._result(expression, candidate) is not False for expression in expressions)
+
     def unknown(self, expressions: tuple[str, ...], candidate: PoolDevice) -> set[str] | None:
         """Return the unknown properties on which a match depends, or None if there is no match."""
         names: set[str] = set()
@@ -67,17 +71,18 @@ class SelectorCache:
     def _result(self, expression: str, candidate: PoolDevice) -> _Result:
         device = candidate.device
         attributes = referenced_attributes(device, referenced_names(expression))
+        is_partial = device.is_partial or bool(device.unknown_fields)
         device_key = (
             candidate.id[0],
             attributes,
             device.capacity,
             device.allows_multiple,
-            device.is_partial,
+            is_partial,
         )
         cached = self._results.get((expression, device_key))
         if cached is None:
             cached = self._evaluate(expression, candidate.properties)
-            if device.is_partial:
+            if is_partial:
                 cached = _unknown_reads(expression, candidate.properties, cached) or cached
             if len(self._results) >= RESULTS_MAX:
                 self._results.clear()

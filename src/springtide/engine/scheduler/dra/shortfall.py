@@ -14,9 +14,8 @@ from msgspec.structs import replace
 
 from springtide.base.formatting import join_truncated, pluralize
 from springtide.base.taints import first_untolerated, format_taint
-from springtide.engine.scheduler.dra import capacity
 from springtide.engine.scheduler.dra.errors import ClaimAllocationError
-from springtide.engine.scheduler.dra.pools import PoolDevice, PoolView
+from springtide.engine.scheduler.dra.pools import SKIP_FEATURE, PoolDevice, PoolView
 from springtide.engine.scheduler.dra.requests import PreparedClaim, RequestAlternative
 from springtide.engine.scheduler.dra.search_state import SearchState
 from springtide.engine.scheduler.dra.selector_analysis import read_properties
@@ -35,6 +34,7 @@ class Condition(IntEnum):
 
     CLASS = auto()
     SELECTORS = auto()
+    SUPPORT = auto()
     TAINTS = auto()
     CAPACITY = auto()
     FREE = auto()
@@ -43,6 +43,7 @@ class Condition(IntEnum):
 
 _ADJECTIVES: Final = {
     Condition.SELECTORS: "matching its selectors",
+    Condition.SUPPORT: "that the node supports",
     Condition.TAINTS: "without taints",
     Condition.CAPACITY: "with enough capacity",
     Condition.FREE: "free",
@@ -93,7 +94,10 @@ class NodeDevices:
         complete = [view for view in views if not view.pool.is_incomplete and not view.pool.error]
         self.is_complete = len(complete) == len(views)
         self._devices = [
-            device for view in complete for device, is_reachable in view.devices if is_reachable
+            device
+            for view in complete
+            for device, is_reachable in view.devices
+            if is_reachable and not device.unknown
         ]
         self._claims = claims
         self._state = SearchState(claims, views, usage)
@@ -151,6 +155,8 @@ class NodeDevices:
         match unmet.condition:
             case Condition.SELECTORS:
                 return f"{text}: {self._describe_selector(unmet)}"
+            case Condition.SUPPORT:
+                return f"{text}: skipNodeOperations needs a kubelet with the feature {SKIP_FEATURE}"
             case Condition.TAINTS:
                 return f"{text}: {_describe_taint(unmet)}"
             case Condition.CAPACITY:
@@ -200,12 +206,11 @@ class NodeDevices:
         tests: dict[Condition, Callable[[PoolDevice], bool]] = {
             Condition.CLASS: self._selects(alternative.device_class.selectors),
             Condition.SELECTORS: self._selects(request.selectors),
+            Condition.SUPPORT: self._state.is_supported,
             Condition.TAINTS: lambda item: (
                 first_untolerated(item.device.taints, request.tolerations) is None
             ),
-            Condition.CAPACITY: lambda item: (
-                capacity.consumption(item.device, alternative.capacity) is not None
-            ),
+            Condition.CAPACITY: lambda item: self._state.consumption(alternative, item) is not None,
             Condition.FREE: lambda item: self._state.is_free(need.claim, alternative, item),
             Condition.ROOM: lambda item: self._state.has_room(alternative, item),
         }
@@ -254,6 +259,8 @@ def _sum(needs: Sequence[_Need]) -> _Need:
 
 
 def _format_attribute(value: AttributeValue) -> str:
+    if isinstance(value, tuple):
+        return f"[{', '.join(map(_format_attribute, value))}]"
     if isinstance(value, VersionAttribute):
         return value.text
     return f'"{value}"' if isinstance(value, str) else str(value).lower()

@@ -1,11 +1,43 @@
-"""Names what a claim reads of a template's devices that their description does not include."""
+"""Names what an allocation depends on without knowing it.
+
+That is a property which the description of a template's devices omits, or a field of an object that
+Springtide does not know.
+"""
 
 from collections.abc import Iterator, Sequence
 
-from springtide.engine.scheduler.dra.pools import PoolDevice
+from springtide.engine.scheduler.dra.pools import PoolDevice, PoolView
 from springtide.engine.scheduler.dra.requests import PreparedClaim, RequestAlternative
 from springtide.engine.scheduler.dra.selectors import SelectorCache
 from springtide.model.accelerators import DRIVER_RESOURCES
+from springtide.model.resource_slices import UnknownField
+
+
+def unknown_in_classes(claims: Sequence[PreparedClaim]) -> UnknownField | None:
+    """Return an unknown field of a DeviceClass that the claims name."""
+    for alternative in _alternatives(claims):
+        device_class = alternative.device_class
+        if device_class.unknown_fields:
+            path = device_class.unknown_fields[0]
+            return UnknownField(kind="DeviceClass", name=device_class.name, path=path)
+    return None
+
+
+def unknown_in_devices(
+    claims: Sequence[PreparedClaim], views: Sequence[PoolView], selectors: SelectorCache
+) -> UnknownField | None:
+    """Return an unknown field that bears on a device which the claims may select."""
+    for view in views:
+        for candidate, is_reachable in view.devices if view.pool.has_unknown else ():
+            if not (is_reachable and candidate.unknown):
+                continue
+            if any(selectors.may_select(a.selectors, candidate) for a in _alternatives(claims)):
+                return candidate.unknown
+    return None
+
+
+def _alternatives(claims: Sequence[PreparedClaim]) -> list[RequestAlternative]:
+    return [item for claim in claims for alternatives in claim.requests for item in alternatives]
 
 
 def unknown_properties(

@@ -24,6 +24,7 @@ from springtide.engine.scheduler.framework.volume_claims import unresolvable_rej
 from springtide.model.ledger import Ledger
 from springtide.model.rejection import Rejection
 from springtide.model.resource_claims import DraObjects, HeldClaim
+from springtide.model.resource_slices import UnknownField
 
 if TYPE_CHECKING:
     from springtide.engine.scheduler.dra.allocator import ClaimAllocator
@@ -94,6 +95,9 @@ class DynamicResources:
 
         unallocated, reused, node_terms = [], [], []
         for claim in claims:
+            if fields := claim.content.unknown_fields:
+                unknown = UnknownField(kind="ResourceClaim", name=claim.key, path=fields[0])
+                return PreFilterReject(unresolvable_rejection(self.name, unknown.reason))
             held = ledger.held_claims.allocation(claim.key)
             if held is None:
                 unallocated.append(claim)

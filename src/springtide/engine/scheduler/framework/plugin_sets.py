@@ -57,14 +57,16 @@ KNOWN_PLUGINS: Final[Mapping[str, frozenset[str]]] = {
         "DynamicResources": (
             *_FILTERS, "postFilter", SCORE, "reserve", "preBind", "preEnqueue",
         ),
-        "DefaultPreemption": ("postFilter", "preEnqueue"),
+        "DefaultPreemption": ("postFilter", "preEnqueue", "reserve"),
         "NodeResourcesBalancedAllocation": _SCORED,
         "ImageLocality": (SCORE,),
         "DefaultBinder": ("bind",),
         "NodeDeclaredFeatures": _FILTERS,
+        # It acts only on running pods whose resize waits for room.
+        "DeferredPodScheduling": (*_FILTERS, "bind"),
     }.items()
 }  # fmt: skip
-"""The plugins of kube-scheduler 1.37 and their extension points."""
+"""The plugins of kube-scheduler and the extension points that they have in 1.37 or 1.38."""
 
 Lists = Mapping[str, tuple[str, ...]]
 

@@ -34,6 +34,7 @@ from springtide.engine.scheduler.framework.pod_info import PodInfo
 from springtide.engine.scheduler.framework.taint_toleration import TaintToleration
 from springtide.engine.scheduler.framework.topology import Codes, topology_domains
 from springtide.model.columns import Bool, Int64
+from springtide.model.kubernetes_version import V1_38
 from springtide.model.ledger import Ledger
 from springtide.model.pod_affinity import SpreadConstraint
 from springtide.model.pod_label_index import PodQuery, PodScope
@@ -160,12 +161,12 @@ def spread_selector(constraint: SpreadConstraint, labels: Mapping[str, str]) -> 
 
 def count_matching(selector: Selector, info: PodInfo, ledger: Ledger) -> Int64:
     """Count matching pods per row."""
-    return ledger.pod_index.match_counts(spread_query(selector, info))[: ledger.count]
+    return ledger.pod_index.match_counts(spread_query(selector, info, ledger))[: ledger.count]
 
 
-def spread_query(selector: Selector, info: PodInfo) -> PodQuery:
-    """Return the pods that a constraint counts. As upstream, an empty selector matches none."""
-    if selector.is_empty:
+def spread_query(selector: Selector, info: PodInfo, ledger: Ledger) -> PodQuery:
+    """Return the pods that a constraint counts. Before 1.38, an empty selector matched none."""
+    if selector.is_empty and ledger.kubernetes_minor < V1_38:
         return PodQuery((PodScope(NOTHING, frozenset()),))
     return PodQuery((PodScope(selector, frozenset({info.namespace})),), with_terminating=False)
 

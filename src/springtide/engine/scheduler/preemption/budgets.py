@@ -6,14 +6,15 @@ from collections.abc import Iterable
 from springtide.base.selectors import NOTHING, MalformedSelectorError, Selector, compile_selector
 from springtide.base.selectors.index import SelectorIndex
 from springtide.model.disruption import DisruptionBudget
+from springtide.model.kubernetes_version import V1_38
 from springtide.model.pod import Pod
 
 
 class EvictionBudgets:
     """Predicts which evictions the Eviction API allows.
 
-    Unlike kube-scheduler, it applies an empty selector to the whole namespace, and never evicts a pod
-    that several budgets select. `denied_until` has the UIDs of pods whose eviction recently failed.
+    Unlike kube-scheduler, it never evicts a pod that several budgets select. `denied_until` has the
+    UIDs of pods whose eviction recently failed.
     """
 
     def __init__(self, budgets: Iterable[DisruptionBudget] = ()) -> None:
@@ -72,19 +73,22 @@ class EvictionBudgets:
 
 
 def split_by_violation(
-    pods: Iterable[Pod], budgets: EvictionBudgets
+    pods: Iterable[Pod], budgets: EvictionBudgets, *, kubernetes_minor: int
 ) -> tuple[list[Pod], list[Pod]]:
     """Split pods into those that violate a budget and the rest, preempting in this order.
 
-    In kube-scheduler, an empty selector matches no pod, and a pod without labels matches no budget.
+    Before 1.38, kube-scheduler ignored a budget with an empty selector, and a pod without labels.
     """
+    is_old = kubernetes_minor < V1_38
     used: Counter[str] = Counter()
     violating: list[Pod] = []
     others: list[Pod] = []
     for pod in pods:
         is_violation = False
-        for budget in budgets.matching(pod) if pod.labels else ():
-            if pod.name in budget.disrupted_pods or compile_selector(budget.selector).is_empty:
+        for budget in budgets.matching(pod):
+            if pod.name in budget.disrupted_pods:
+                continue
+            if is_old and (not pod.labels or compile_selector(budget.selector).is_empty):
                 continue
             # Charge every budget, even after a violation.
             used[budget.key] += 1

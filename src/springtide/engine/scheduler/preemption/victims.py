@@ -90,7 +90,8 @@ class _NodeDryRun:
 
     def order_reprieves(self, budgets: EvictionBudgets) -> None:
         """Set the reprieve order."""
-        protected, others = split_by_violation(sorted(self._lower, key=importance), budgets)
+        pods, minor = sorted(self._lower, key=importance), self._overlay.ledger.kubernetes_minor
+        protected, others = split_by_violation(pods, budgets, kubernetes_minor=minor)
         self._protected = frozenset(pod.uid for pod in protected)
         self._queue = iter((*protected, *others))
 

@@ -22,7 +22,13 @@ def check_outage(chart: Chart, workload: Document, setup: SidecarSetup) -> Itera
     if setup.options.grace_s_min <= _ORDINARY_STOP_S:
         return
     replicas = _fewest_replicas(chart, setup)
-    if chart.kind == "StatefulSet":
+    if chart.kind == "StatefulSet" and chart.target.value.spec.update_strategy.type == "Recreate":
+        if not setup.options.is_light:
+            return  # That is an error, which the checks of the workload report.
+        field = "updateStrategy"
+        cause = "Recreate starts the new pods only after the drain"
+        remedy = "use RollingUpdate"
+    elif chart.kind == "StatefulSet":
         if replicas > 1:
             return
         field = "replicas"

@@ -123,7 +123,17 @@ def _check_update_strategy(
     strategy = target.value.spec.update_strategy
     container = container_of(target.value, options.container)
     has_hook = container is None or bool(container.lifecycle.pre_stop)
-    if strategy.type != "OnDelete" and not strategy.rolling_update.partition and not has_hook:
+    if strategy.type == "Recreate":
+        yield lint_error(
+            target.origin,
+            LintRule.UPDATE,
+            ("spec", "updateStrategy"),
+            (
+                "Recreate deletes all members at once for each update, so no peer can take their "
+                "state; use RollingUpdate or OnDelete."
+            ),
+        )
+    elif strategy.type != "OnDelete" and not strategy.rolling_update.partition and not has_hook:
         yield lint_warning(
             target.origin,
             LintRule.UPDATE,

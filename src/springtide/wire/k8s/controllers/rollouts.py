@@ -132,12 +132,15 @@ def _fencepost(field: Field) -> tuple[int, bool]:
 def stateful_set_rollout(
     label: str, spec: Field, replicas: int, pods: Sequence[Pod]
 ) -> Rollout | None:
-    """Return the rollout, which replaces one pod at a time. Raises MalformedObjectError.
+    """Return the rollout, which by default replaces one pod at a time. Raises MalformedObjectError.
 
     It follows `updateStatefulSet` in the StatefulSet controller.
     """
     if spec["updateStrategy.type"].text() == "OnDelete":
         return None
+    if spec["updateStrategy.type"].text() == "Recreate":
+        # As `recreateDeleteAndWait`: all old pods are gone before the first new one is created.
+        return Rollout(label=label, old=tuple(pods), is_fixed=True)
     start = spec["ordinals.start"].count(0)
     partition = spec["updateStrategy.rollingUpdate.partition"].count(0)
     old = [pod for pod in pods if ordinal_of(pod) >= start + min(partition, replicas)]

@@ -8,6 +8,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
+from springtide.model.kubernetes_version import V1_38, describe_minor
 from springtide.model.pod import Pod
 from springtide.model.workload import HASH_LABEL
 from springtide.wire.errors import MalformedObjectError
@@ -60,7 +61,9 @@ class Updates:
         json: Mapping[tuple[str, bool], Callable[[], msgspec.Raw]],
         rejections: dict[str, str],
         last_applied: Mapping[str, object],
+        kubernetes_minor: int,
     ) -> None:
+        self._kubernetes_minor = kubernetes_minor
         self._last_applied = last_applied
         self._stored = stored
         self._json = json
@@ -83,6 +86,7 @@ class Updates:
         try:
             check_spec(entry.key.kind, spec)
             self._check_update(entry, spec, pods)
+            self._check_release(entry, spec, caveats)
             return self._roll_out(entry, spec, state, pods, caveats)
         except MalformedObjectError as error:
             self._rejections.setdefault(entry.key.label, str(error).removesuffix("."))
@@ -108,6 +112,21 @@ class Updates:
         if isinstance(stored.workload, schema.Job) and has_ended(stored.workload):
             raise MalformedObjectError("", JOB_HAS_ENDED)
         check_update(entry.key.kind, self._spec(stored), spec)
+
+    def _check_release(self, entry: WorkloadEntry, spec: Field, caveats: list[Caveat]) -> None:
+        """Note a strategy that the cluster is not known to have. A dry run may overrule a rejection."""
+        strategy, newest = spec["updateStrategy.type"], self._kubernetes_minor
+        if strategy.text() != "Recreate" or newest >= V1_38:
+            return
+        stored = self._stored.get(entry.key)
+        if stored and self._spec(stored)["updateStrategy.type"].text() == "Recreate":
+            return  # Its feature gate is on.
+        reason = f"Recreate needs Kubernetes 1.38, and {describe_minor(newest)}"
+        if newest:
+            remedy = "use RollingUpdate, or ask the API server with --server-dry-run"
+            self._rejections.setdefault(entry.key.label, f"{strategy.path}: {reason}; {remedy}")
+        else:
+            caveats.append(Caveat(strategy.path, f"{reason}. Add the nodes with their status."))
 
     def _roll_out(
         self,
@@ -139,7 +158,7 @@ class Updates:
             return state, None
         ordered = rollouts.stateful_set_rollout(label, spec, role.count, pods)
         unready = next((pod for pod in pods if not rollouts.is_ready(pod)), None)
-        if ordered and unready:
+        if ordered and unready and spec["updateStrategy.type"].text() != "Recreate":
             message = (
                 f"its pod {unready.name} is not ready, and a StatefulSet may wait for that before it "
                 "updates any. Delete the pod after applying the manifest."

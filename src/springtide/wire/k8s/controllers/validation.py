@@ -14,7 +14,7 @@ _CHOICES: Final = {
     },
     "StatefulSet": {
         "podManagementPolicy": ("OrderedReady", "Parallel"),
-        "updateStrategy.type": ("RollingUpdate", "OnDelete"),
+        "updateStrategy.type": ("RollingUpdate", "OnDelete", "Recreate"),
     },
 }
 _ONLY_IF_INDEXED: Final = ("backoffLimitPerIndex", "maxFailedIndexes", "successPolicy")
@@ -49,9 +49,14 @@ def check_spec(kind: str, spec: Field) -> None:
                 f"this, by default {_PROGRESS_DEADLINE_S}, must exceed minReadySeconds; raise it."
             )
             raise MalformedObjectError(deadline.path, reason)
-    rolling_update = spec["updateStrategy.rollingUpdate"]
-    if spec["updateStrategy.type"].text() == "OnDelete" and rolling_update.value is not None:
-        reason = "OnDelete has no such settings; write `rollingUpdate: null`, which removes them."
+    strategy, rolling_update = (
+        spec["updateStrategy.type"].text(),
+        spec["updateStrategy.rollingUpdate"],
+    )
+    if strategy in {"OnDelete", "Recreate"} and rolling_update.value is not None:
+        reason = (
+            f"{strategy} has no such settings; write `rollingUpdate: null`, which removes them."
+        )
         raise MalformedObjectError(rolling_update.path, reason)
 
 

@@ -6,6 +6,7 @@ from operator import attrgetter
 from msgspec.structs import replace
 
 from springtide.base.resource_names import CPU, MEMORY
+from springtide.model.kubernetes_version import V1_38
 from springtide.model.pod import Container, PodSpec
 from springtide.model.resources import Resources
 from springtide.wire.k8s.limit_ranges import LimitRule
@@ -39,14 +40,17 @@ def _with_defaults(containers: tuple[Container, ...], rule: LimitRule) -> tuple[
     )
 
 
-def limit_range_errors(spec: PodSpec, ranges: LimitRanges) -> Iterator[FieldProblem]:
+def limit_range_errors(
+    spec: PodSpec, ranges: LimitRanges, kubernetes_minor: int = 0
+) -> Iterator[FieldProblem]:
     """Yield the bounds that the pod breaks, with paths relative to its spec."""
+    totals = [_pod_total(spec, field, kubernetes_minor) for field in ("requests", "limits")]
     amounts = {
         "Container": [
             (f"{path}.resources", container.requests, container.limits)
             for path, container in containers_of(spec)
         ],
-        "Pod": [("containers", _pod_total(spec, "requests"), _pod_total(spec, "limits"))],
+        "Pod": [("containers", totals[0], totals[1])],
     }
     for name, rules in ranges.items():
         for rule in rules:
@@ -59,8 +63,11 @@ def limit_range_errors(spec: PodSpec, ranges: LimitRanges) -> Iterator[FieldProb
                     yield path, message
 
 
-def _pod_total(spec: PodSpec, field: str) -> Resources:
-    pod_level = tuple(entry for entry in getattr(spec, field) if entry[0] in {CPU, MEMORY})
+def _pod_total(spec: PodSpec, field: str, kubernetes_minor: int) -> Resources:
+    pod_level: Resources = getattr(spec, field)
+    if kubernetes_minor < V1_38:
+        # The pod's own huge pages did not count.
+        pod_level = tuple(entry for entry in pod_level if entry[0] in {CPU, MEMORY})
     return merge_resources(pod_level, tuple(container_totals(spec, attrgetter(field)).items()))
 
 

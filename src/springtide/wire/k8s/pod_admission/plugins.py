@@ -132,11 +132,12 @@ class AdmissionPlugins:
             replace(template.spec, requests=requests, limits=limits), ranges
         )
         spec = apply_request_defaults(apply_classes(spec, priority, runtime))
+        minor = self.objects.kubernetes_minor
 
         def errors() -> Iterator[FieldProblem]:
             # 1. A built-in workload is validated when it is created, before any plugin sees a pod.
             if template.path and not template.is_custom and not template.is_stored:
-                yield from _within(field, resource_errors(template.spec))
+                yield from _within(field, resource_errors(template.spec, minor))
             # 2. The mutating plugins look up what the pod names.
             yield from self._namespace_errors(template)
             for path, kind, name in references:
@@ -147,9 +148,9 @@ class AdmissionPlugins:
             if runtime or not runtime_name:
                 yield from _runtime_errors(field, template.spec, runtime or ResolvedRuntime(()))
             # 3. Validation sees the mutated pod.
-            yield from _validation_errors(template, field, spec)
+            yield from _validation_errors(template, field, spec, minor)
             # 4. The validating plugins.
-            yield from _within(field, limit_range_errors(spec, ranges))
+            yield from _within(field, limit_range_errors(spec, ranges, minor))
 
         denial = (
             template.error
@@ -315,10 +316,10 @@ def _within(spec: Field, errors: Iterable[FieldProblem]) -> Iterator[FieldProble
 
 
 def _validation_errors(
-    template: ManifestTemplate, field: Field, spec: PodSpec
+    template: ManifestTemplate, field: Field, spec: PodSpec, kubernetes_minor: int
 ) -> Iterator[FieldProblem]:
-    for path, message in _within(field, resource_errors(spec)):
-        is_defaulted = not any(resource_errors(template.spec))
+    for path, message in _within(field, resource_errors(spec, kubernetes_minor)):
+        is_defaulted = not any(resource_errors(template.spec, kubernetes_minor))
         yield path, f"with the defaults of a LimitRange, {message}" if is_defaulted else message
     # The API server has validated the other fields of a stored workload, unless it is custom.
     if template.is_stored and not template.is_custom:

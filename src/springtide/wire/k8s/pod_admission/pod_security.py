@@ -13,7 +13,7 @@ from springtide.wire.k8s.platforms import GROUP_RANGES, UID_RANGE
 _ENFORCE: Final = "pod-security.kubernetes.io/enforce"
 _VERSION: Final = re.compile(r"v1\.(0|[1-9][0-9]{0,8})")
 _ID_RANGE: Final = re.compile(r"([0-9]{1,10})([/-])([0-9]{1,10})(?:,|$)")
-_LATEST: Final = 37
+_LATEST: Final = 38
 _VIOLATIONS_SHOWN: Final = 4
 
 _CAPABILITIES: Final = (

@@ -8,6 +8,7 @@ from springtide.base import quantity
 from springtide.base.labels import label_key_errors
 from springtide.base.quantity import Quantity
 from springtide.base.resource_names import CPU, EPHEMERAL_STORAGE, MEMORY, is_extended_resource
+from springtide.model.kubernetes_version import V1_38
 from springtide.model.pod import PodSpec
 from springtide.model.resources import Resources
 from springtide.wire.k8s.pod_defaults import HUGE_PAGES_PREFIX, container_totals
@@ -16,12 +17,12 @@ from springtide.wire.k8s.spec_validation import FieldProblem, containers_of
 _MILLIS: Final = 1000
 
 
-def resource_errors(spec: PodSpec) -> Iterator[FieldProblem]:
+def resource_errors(spec: PodSpec, kubernetes_minor: int) -> Iterator[FieldProblem]:
     """Yield the errors of a defaulted spec, with paths relative to it."""
     for path, container in containers_of(spec):
         yield from _requirement_errors(container.requests, container.limits, f"{path}.resources")
     if spec.requests or spec.limits:
-        yield from _pod_level_errors(spec)
+        yield from _pod_level_errors(spec, kubernetes_minor)
         yield from _requirement_errors(spec.requests, spec.limits, "resources")
 
 
@@ -77,7 +78,7 @@ def _amount_error(name: str, amount: Quantity) -> str:
     return ""
 
 
-def _pod_level_errors(spec: PodSpec) -> Iterator[FieldProblem]:
+def _pod_level_errors(spec: PodSpec, kubernetes_minor: int) -> Iterator[FieldProblem]:
     for kind, resources in (("requests", spec.requests), ("limits", spec.limits)):
         totals = container_totals(spec, attrgetter(kind))
         for name, amount in resources:
@@ -88,8 +89,10 @@ def _pod_level_errors(spec: PodSpec) -> Iterator[FieldProblem]:
             elif (is_huge or kind == "requests") and total.milli() > amount.milli():
                 yield field, f"{amount} is below the containers' total of {total}; raise it"
     pod_limits = dict(spec.limits)
-    for index, container in enumerate(spec.containers):
+    for path, container in containers_of(spec):
+        if path.startswith("initContainers") and kubernetes_minor < V1_38:
+            continue
         for name, limit in container.limits:
             if limit.milli() > pod_limits.get(name, limit).milli():
-                field = f'containers[{index}].resources.limits["{name}"]'
+                field = f'{path}.resources.limits["{name}"]'
                 yield field, f"{limit} is above the pod's limit of {pod_limits[name]}; lower it"

@@ -26,6 +26,10 @@ class NodeAddress(ApiStruct, frozen=True):
     address: str = ""
 
 
+class NodeInfo(ApiStruct, frozen=True):
+    kubelet_version: str = ""
+
+
 class NodeStatus(ApiStruct, frozen=True):
     capacity: Raw = ABSENT
     allocatable: Raw = ABSENT
@@ -33,6 +37,7 @@ class NodeStatus(ApiStruct, frozen=True):
     declared_features: tuple[str, ...] = ()
     images: Raw = ABSENT
     addresses: tuple[NodeAddress, ...] = ()
+    node_info: NodeInfo = NodeInfo()
 
     @property
     def last_heartbeat(self) -> str:

@@ -33,6 +33,10 @@ def scaled_object(minimum):
         ([stateful_set(), hpa(1)], [stateful_set(), hpa(2)]),
         ([stateful_set(), scaled_object(0)], [stateful_set(), scaled_object(2)]),
         ([deployment(replicas=3, strategy={"type": "Recreate"})], [deployment(replicas=3)]),
+        (
+            [stateful_set(replicas=3, updateStrategy={"type": "Recreate"})],
+            [stateful_set(replicas=3)],
+        ),
         ([deployment(strategy=NO_SURGE)], [deployment(replicas=2, strategy=NO_SURGE)]),
         (
             [deployment(replicas=4, strategy={"rollingUpdate": {"maxUnavailable": "100%"}})],
@@ -71,3 +75,11 @@ def test_placeholder_in_the_strategy_is_accepted(inject):
     strategy = {"rollingUpdate": {"maxUnavailable": "${UNAVAILABLE}"}}
 
     assert inject([deployment(strategy=strategy)]).warnings == ""
+
+
+def test_full_mode_refuses_a_stateful_set_that_recreates_all_members(inject):
+    output = inject([stateful_set(updateStrategy={"type": "Recreate"})], config=CONFIG)
+
+    assert (output.code, output.text) == (2, "")
+    assert "no peer can take their state" in output.errors
+    assert inject([stateful_set(updateStrategy={"type": "OnDelete"})], config=CONFIG).code == 0

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import pytest
 
 from springtide.base.taints import Taint, Toleration
-from springtide.engine.scheduler.dra.errors import ClaimAllocationError, SearchLimitError
+from springtide.engine.scheduler.dra.errors import ClaimAllocationError, NodeFailureError
 from springtide.engine.scheduler.dra.pools import pool_view, pools_of
 from springtide.engine.scheduler.dra.requests import PreparedClaim
 from springtide.engine.scheduler.dra.search import DEVICES_MAX, DeviceSearch
@@ -267,7 +267,7 @@ def test_search_times_out_at_its_limit() -> None:
     devices = resource_slice(*numbered(*[0] * 16, *[1] * 16))
     endless = prepared_claim(request("a", 8), request("b", 9), constraints=[same("numa")])
 
-    with pytest.raises(SearchLimitError, match="timed out"):
+    with pytest.raises(NodeFailureError, match="timed out"):
         allocate(endless, devices)
-    with pytest.raises(SearchLimitError, match="timed out"):
+    with pytest.raises(NodeFailureError, match="timed out"):
         allocate([prepared_claim(request(count=8))] * 100, devices)

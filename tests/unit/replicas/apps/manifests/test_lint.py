@@ -92,6 +92,15 @@ def test_manual_update_strategy_has_no_update_finding_without_a_hook(strategy: J
     assert rules(bare) == [f"preStop {FIRST}.lifecycle.preStop"]
 
 
+def test_recreate_is_an_error_even_with_a_hook() -> None:
+    manifest = pod_of()
+    assert rules(manifest) == []
+
+    manifest["spec"]["updateStrategy"] = {"type": "Recreate"}
+
+    assert rules(manifest) == ["update spec.updateStrategy"]
+
+
 def test_find_workload_requires_matching_namespace_and_kind() -> None:
     scaled = read(workload())
 
