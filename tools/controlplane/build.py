@@ -22,7 +22,7 @@ MODULE: Final = Path(__file__).resolve().parent
 PROGRAMS: Final = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
 # Go names a binary after its directory, ignoring a major version suffix.
 NAMES: Final = {"server": "etcd"}
-KUBERNETES: Final = "1.37.2"
+KUBERNETES: Final = "1.38.0"
 MAJOR, MINOR, _ = KUBERNETES.split(".")
 VERSION: Final = {
     "gitVersion": f"v{KUBERNETES}",

@@ -48,7 +48,10 @@ POD_FEATURES = (
 
 @dataclass(kw_only=True)
 class DraPool(Pool):
-    """A pool whose GPUs are published by a driver. Two GPUs share a PCIe root, and its NIC."""
+    """A pool whose GPUs are published by a driver. Two GPUs share a PCIe root, and its NIC.
+
+    The first NIC serves the second root too.
+    """
 
     has_nics: bool = False
     faulty_cards: dict[str, int] = field(default_factory=dict)
@@ -64,6 +67,8 @@ class DraPool(Pool):
                 {"name": f"nic-{index // 2}", "attributes": {PCIE_ROOT: _pcie_root(index)}}
                 for index in range(0, self.gpus, 2)
             ]
+            roots = [_pcie_root(index)["string"] for index in (0, 2)]
+            nics[0]["attributes"] = {PCIE_ROOT: {"strings": roots}}
             slices.append(_slice(node, NIC_DRIVER, nics))
         return slices
 

@@ -166,6 +166,8 @@ def topology_spread(rng: Random, _: Cluster, workload: Workload) -> None:
     }
     if with_probability(rng, 0.3):
         constraint["nodeTaintsPolicy"] = "Honor"
+    elif constraint["maxSkew"] > 1:
+        constraint["labelSelector"] = {}  # It selects all pods of the namespace.
     if constraint["whenUnsatisfiable"] == "DoNotSchedule" and with_probability(rng, 0.2):
         constraint["minDomains"] = 2
     workload.spec["topologySpreadConstraints"] = [constraint]

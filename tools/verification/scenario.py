@@ -7,6 +7,7 @@ from typing import Any
 
 import yaml
 
+from tools.controlplane.build import KUBERNETES
 from tools.verification.api import Object, new_object
 
 GPU = "nvidia.com/gpu"
@@ -74,7 +75,11 @@ class Pool:
             name,
             labels={**self.labels, HOSTNAME: name},
             spec={"providerID": self.provider_prefix + name, "taints": list(self.taints)},
-            status={**self.resources(), "conditions": [{"type": "Ready", "status": "True"}]},
+            status={
+                **self.resources(),
+                "conditions": [{"type": "Ready", "status": "True"}],
+                "nodeInfo": {"kubeletVersion": f"v{KUBERNETES}"},
+            },
         )
         return [new_object("CSINode", name, spec={"drivers": [driver]}), *self.slices(name), node]
 
