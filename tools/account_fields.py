@@ -43,8 +43,17 @@ SCHEDULING = {
     ],
     "PodGroup": ["status.*"],
 }
+ONLY_KUBE_SCHEDULER = {
+    "Pod": [
+        # It has made room for the resize of a running pod, or found that it cannot.
+        "status.conditions.SchedulerEvaluationCompleted",
+        # The CPU and memory of a pod's devices, under their names before and since 1.38.
+        "status.nodeAllocatableResourceClaimStatuses",
+        "status.extraNodeAllocatableResources",
+    ]
+}
 OTHER_FIELDS = {
-    "extender": [SCHEDULING, {"Pod": ["status.nodeAllocatableResourceClaimStatuses"]}],
+    "extender": [SCHEDULING, ONLY_KUBE_SCHEDULER],
     "gang": [SCHEDULING, SUSPENSION, {"Pod": [TRACKING]}],
     "autoscaler": [{"Pod": [NOMINATION]}],
     # The provider kwok plays the device plugins of its nodes.

@@ -167,7 +167,7 @@ spec:
             - {name: tls, mountPath: /tls, readOnly: true}
         - name: kube-scheduler
           # The minor version must match the cluster's.
-          image: "registry.k8s.io/kube-scheduler:v1.37.2"
+          image: "registry.k8s.io/kube-scheduler:v1.38.0"
           # kube-scheduler does not wake a pod with a share when a new node's devices appear, because no node
           # advertises shares. It looks for forgotten pods every 30 s, but by default only after five minutes.
           command: [kube-scheduler, --config=/config/scheduler.yaml, --pod-max-in-unschedulable-pods-duration=5s]

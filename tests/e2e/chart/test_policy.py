@@ -4,6 +4,7 @@ Every write is a dry run under an account's name. Each denied one has a twin tha
 """
 
 import json
+import os
 import re
 import subprocess
 from urllib.error import HTTPError
@@ -20,6 +21,7 @@ from tests.e2e.support.commands import PlaneOptions
 from tests.e2e.support.helm_cluster import helm
 from tests.e2e.support.npu_cluster import install_crd
 from tests.e2e.support.objects import NODES, a_pod
+from tests.e2e.support.rbac import grant
 from tests.support.harness.polling import eventually
 from tools.chart import CHART
 from tools.kubectl import find_kubectl
@@ -404,3 +406,36 @@ def test_a_users_suspension_is_refused_only_while_ours_would_undo_it(api, path, 
     assert "suspend" not in str(plane.request("GET", job)["spec"])
     plane.patch(job, {"spec": spec})
     plane.patch(job, {"spec": spec})
+
+
+if not os.environ.get("SPRINGTIDE_KUBERNETES"):  # The older releases ignore a resize.
+
+    def test_kube_scheduler_may_say_that_it_has_evaluated_a_resize(planes):
+        account = "system:serviceaccount:kube-system:springtide-extender"
+        users = {"scheduler": f"scheduler-token,{account},3,system:masters"}
+        plane = planes(PlaneOptions(has_controllers=True, users=users, expects_denials=True))
+        grant(plane)
+        room = {"cpu": "4", "memory": "4Gi", "pods": "9"}
+        plane.create(NODES, named("real", status={"capacity": room, "allocatable": room}))
+        plane.patch(f"{NODES}/real", {"spec": {"taints": None}})
+        plane.create(f"{TEAM}/pods", a_pod("replica", nodeName="real"))
+        with httpx2.Client(
+            base_url=plane.url,
+            headers={"Authorization": "Bearer admin-token"},
+            verify=plane.trust,
+            trust_env=False,
+        ) as client:
+            api = Api(plane, client)
+            eventually(
+                lambda: api.refusal("extender", "PATCH", REPLICA, labels(a="b")), is_by_policy
+            )
+
+        deferred = {"type": "PodResizePending", "status": "True", "reason": "Deferred"}
+        plane.patch(f"{REPLICA}/status", {"status": {"phase": "Running", "conditions": [deferred]}})
+
+        eventually(
+            lambda: [
+                item["type"] for item in plane.request("GET", REPLICA)["status"]["conditions"]
+            ],
+            lambda types: "SchedulerEvaluationCompleted" in types,
+        )
