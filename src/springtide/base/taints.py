@@ -1,4 +1,4 @@
-"""Taint and toleration matching, as in kube-scheduler 1.37.
+"""Taint and toleration matching, as in kube-scheduler 1.38.
 
 The `Lt` and `Gt` operators are behind a feature gate that is off by default; `numeric` enables
 them. `tolerationSeconds` does not affect scheduling and is omitted.

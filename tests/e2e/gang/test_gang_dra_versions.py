@@ -155,3 +155,30 @@ if "alpha" not in VERSION:
         add_pod(plane, "chat", scheduler=scheduler, **spec)
 
         assert cluster.wait("chat", 1) == ["n0"]
+
+
+if not RELEASE:  # Older releases drop these fields.
+
+    @pytest.mark.parametrize("scheduler", [GANG_SCHEDULER, "default-scheduler"])
+    def test_lists_match_and_skipped_operations_are_copied(cluster, plane, scheduler):
+        numa = "resource.kubernetes.io/numaNode"
+        part = objects.resource_slice("n0")
+        part["metadata"]["name"] = part["spec"]["pool"]["name"] = "lists"
+        values = {"a": {"int": 0}, "b": {"ints": [1, 2]}, "c": {"ints": [0, 1]}}
+        devices = [{"name": name, "attributes": {numa: value}} for name, value in values.items()]
+        part["spec"] |= {"devices": devices, "skipNodeOperations": ["*"]}
+        claim = objects.resource_claim("pair", constraints=[{"matchAttribute": numa}])
+        claim["spec"]["devices"]["requests"][0]["exactly"]["count"] = 2
+        features = {"declaredFeatures": ["DRAOptionalNodeOperations"]}
+        plane.patch("/api/v1/nodes/n0/status", {"status": features})
+        create(plane, f"{DRA}/resourceslices", part)
+        create(plane, CLAIMS, claim)
+        try:
+            add_pod(plane, "chat", scheduler=scheduler, **objects.claims("pair"))
+            cluster.wait("chat", 1)
+        finally:
+            plane.request("DELETE", f"{DRA}/resourceslices/lists")
+
+        allocation = plane.request("GET", f"{CLAIMS}/pair")["status"]["allocation"]
+        written = [(r["device"], r["skipNodeOperations"]) for r in allocation["devices"]["results"]]
+        assert written == [("a", ["*"]), ("c", ["*"])]

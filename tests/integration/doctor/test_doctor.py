@@ -406,7 +406,7 @@ def test_a_healthy_cluster_with_a_fresh_lock_has_no_findings():
     ("check", "text", "damage"),
     [
         ("versions", "tag to v1.33.1", lambda c: setattr(c, "version", "v1.33.1+k3s1")),
-        ("versions", "1.30 to 1.37", lambda c: setattr(c, "version", "v1.38.0")),
+        ("versions", "1.30 to 1.38", lambda c: setattr(c, "version", "v1.39.0")),
         ("availability", "No replica", lambda c: c.deployments[0].pop("status")),
         ("versions", "Volcano 1.9", add_volcano),
         ("availability", "1 of 2 replicas", stall_the_rollout),

@@ -16,7 +16,7 @@ from springtide.wire import volcano
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.installation import ClientConfig, Deployment
 
-SUPPORTED_MINORS: Final = range(30, 38)
+SUPPORTED_MINORS: Final = range(30, 39)
 EXPIRY_WARNING_S: Final = 30 * 86_400
 _VERSION: Final = re.compile(r"(?:^|:)v1\.(\d{1,3})\.\d+")
 _AUTOSCALER_IMAGE: Final = re.compile(r"(^|/)(cluster-autoscaler|karpenter)(?![-\w])")

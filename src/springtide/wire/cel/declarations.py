@@ -13,7 +13,7 @@ DEVICE_FIELDS: Final[Mapping[str, str]] = {
     "allowMultipleAllocations": "bool",
 }
 
-# The extensions enabled in Kubernetes 1.37. Evaluation also needs `regex` to implement `find`.
+# The extensions enabled in Kubernetes 1.38. Evaluation also needs `regex` to implement `find`.
 CHECKER_EXTENSIONS: Final = (
     "bindings", "lists", "optional", "sets", ("strings", 2), "two-var-comprehensions",
 )  # fmt: skip

@@ -1,4 +1,4 @@
-"""Dynamic Resource Allocation (DRA), as in kube-scheduler 1.37.
+"""Dynamic Resource Allocation (DRA), as in kube-scheduler 1.38.
 
 `pod_claims` and `extended_resources` find a pod's claims, and `requests` prepares them. `pools` and
 `pool_index` turn ResourceSlices into the devices of each node. `search` allocates depth first in

@@ -1,4 +1,4 @@
-"""The filter plugins of kube-scheduler 1.37, vectorized over ledger rows.
+"""The filter plugins of kube-scheduler 1.38, vectorized over ledger rows.
 
 `interface` defines a plugin: `prepare` (PreFilter) returns a check that evaluates any rows
 (Filter). `framework` runs the plugins in upstream order and keeps the first rejection of each row
