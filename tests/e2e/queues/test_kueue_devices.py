@@ -60,10 +60,10 @@ def backed(name, queue_name, gpus=2):
     return value
 
 
-def claiming(name, queue_name):
+def claiming(name, queue_name, template="two"):
     value = backed(name, queue_name)
     spec = value["spec"]["template"]["spec"]
-    spec["resourceClaims"] = [{"name": "gpu", "resourceClaimTemplateName": "two"}]
+    spec["resourceClaims"] = [{"name": "gpu", "resourceClaimTemplateName": template}]
     spec["containers"][0]["resources"] = {"claims": [{"name": "gpu"}]}
     return value
 
@@ -87,16 +87,20 @@ def judged(plane, manifest, capsys):
     return item["verdict"]
 
 
-@pytest.mark.kueue
-def test_why_agrees_with_kueue_on_a_claim_and_on_a_backed_job(plane, capsys):
+def start_queue(plane, gpus):
     start_kueue(plane, is_lean=True, **SETTINGS)
-    for obj in (flavor("a"), *queue("q", {}, resourceGroups=resource_groups({"a": 5}, "gpus"))):
+    for obj in (flavor("a"), *queue("q", {}, resourceGroups=resource_groups({"a": gpus}, "gpus"))):
         plane.create(collection(obj), obj)
     eventually(
         lambda: plane.request("GET", f"{API}/clusterqueues/q").get("status", {}),
         lambda status: any(item["status"] == "True" for item in status.get("conditions", ())),
         timeout_s=WAIT_S,
     )
+
+
+@pytest.mark.kueue
+def test_why_agrees_with_kueue_on_a_claim_and_on_a_backed_job(plane, capsys):
+    start_queue(plane, 5)
     expected = [
         (claiming("claim", "q"), "StartsNow"),
         (backed("backed", "q"), "StartsNow"),
@@ -104,6 +108,42 @@ def test_why_agrees_with_kueue_on_a_claim_and_on_a_backed_job(plane, capsys):
         (backed("second-backed", "q"), "WaitsForQuota"),
         (backed("too-large", "q", 6), "Never"),
         (backed("last-card", "q", 1), "StartsNow"),
+    ]
+
+    for manifest, verdict in expected:
+        assert judged(plane, manifest, capsys) == verdict, manifest["metadata"]["name"]
+
+
+def with_helper(name, **fields):
+    """Return a Job of two GPUs, whose init container has only a limit of one."""
+    value = job(name, "q", 1, 2)
+    helper = {"name": "helper", "image": "app", "resources": {"limits": {GPU: 1}}, **fields}
+    value["spec"]["template"]["spec"]["initContainers"] = [helper]
+    return value
+
+
+@pytest.mark.kueue
+def test_why_agrees_with_kueue_on_alternatives_admin_access_and_sidecars(plane, capsys):
+    start_queue(plane, 4)
+    labels = {"resource.kubernetes.io/admin-access": "true"}
+    plane.patch("/api/v1/namespaces/ml", {"metadata": {"labels": labels}})
+    one, two = ({"deviceClassName": dra.DRIVER, "count": count} for count in (1, 2))
+    requests = {
+        "equal": {"firstAvailable": [{"name": "x", **two}, {"name": "y", **two}]},
+        "unequal": {"firstAvailable": [{"name": "x", **two}, {"name": "y", **one}]},
+        "admin": {"exactly": {**two, "adminAccess": True}},
+    }
+    for name, request in requests.items():
+        template = dra.claim_template(name, 2) | {"metadata": {"name": name}}
+        template["spec"]["spec"]["devices"]["requests"] = [{"name": "gpu", **request}]
+        plane.create(f"{DRA}/namespaces/ml/resourceclaimtemplates", template)
+    expected = [
+        (claiming("unequal", "q", "unequal"), "Never"),
+        (claiming("equal", "q", "equal"), "StartsNow"),
+        (with_helper("sidecar", restartPolicy="Always"), "WaitsForQuota"),
+        (with_helper("init"), "StartsNow"),
+        (claiming("second-equal", "q", "equal"), "WaitsForQuota"),
+        (claiming("admin", "q", "admin"), "StartsNow"),
     ]
 
     for manifest, verdict in expected:

@@ -14,9 +14,10 @@ from cryptography.hazmat.primitives.asymmetric import rsa
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from tests.e2e.support.autoscaler.addons import CRDS
+from tests.e2e.support.autoscaler.requests import install_request_crd
 from tests.e2e.support.autoscaler.sandbox import is_ready
 from tests.e2e.support.controlplane import START_S
-from tests.e2e.support.webhooks import register_webhooks
+from tests.e2e.support.webhooks import client_config, register_webhooks
 from tests.support.harness.polling import eventually
 from tests.support.harness.ports import free_port
 
@@ -37,7 +38,7 @@ _PATHS = {
 def start_kueue(plane, *, with_provisioning=False, is_lean=False, adapt_webhook=None, **settings):
     """Start Kueue for Jobs and pods. `settings` are fields of its Configuration.
 
-    `with_provisioning` installs the ProvisioningRequest CRD, which Kueue looks for only at its start.
+    `with_provisioning` installs a ProvisioningRequest CRD, which Kueue looks for only at its start.
     `is_lean` saves the API server most of its work: it does not validate the pod templates of
     Workloads. The Configuration is also stored in the ConfigMap that an installation has.
     `adapt_webhook` is the `adapt` of `register_webhooks`.
@@ -47,10 +48,13 @@ def start_kueue(plane, *, with_provisioning=False, is_lean=False, adapt_webhook=
     port, probe = free_port(), f"127.0.0.1:{free_port()}"
     plane.create(_PATHS["Namespace"], {"metadata": {"name": NAMESPACE}})
     authority = _write_certificates(plane)
+    converter = client_config(port, authority, "/convert")
     for file in manifests:
-        if file.name.startswith(GROUP) or (with_provisioning and "provisioningreq" in file.name):
+        if file.name.startswith(GROUP):
             crd = yaml.load(file.read_bytes(), yaml.CSafeLoader)
-            _install_crd(plane, _lean(crd) if is_lean else crd)
+            _install_crd(plane, _lean(crd) if is_lean else crd, converter)
+    if with_provisioning:
+        install_request_crd(plane)
     config = json.dumps(
         {
             "apiVersion": f"config.{GROUP}/v1beta2",
@@ -154,7 +158,13 @@ def _lean(crd):
     return crd
 
 
-def _install_crd(plane, crd):
+def _install_crd(plane, crd, converter):
+    # Kueue is not ready until it has put its certificate into these, although they have one version.
+    if crd["spec"]["names"]["kind"] in {
+        "LocalQueue", "ClusterQueue", "Workload", "Cohort", "MultiKueueCluster",
+    }:  # fmt: skip
+        webhook = {"clientConfig": converter, "conversionReviewVersions": ["v1"]}
+        crd["spec"]["conversion"] = {"strategy": "Webhook", "webhook": webhook}
     plane.create(CRDS, crd)
     eventually(
         lambda: plane.request("GET", f"{CRDS}/{crd['metadata']['name']}")["status"]["conditions"],

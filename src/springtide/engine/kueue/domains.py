@@ -253,7 +253,7 @@ class Domains:
 
     def _ancestor_room(self, counts: _Counts, level: int, among: Int64) -> list[Int64]:
         """Return the room above these domains, nearest first. Kueue keeps the larger parents whole."""
-        room = []
+        room: list[Int64] = []
         for lower in range(level, 0, -1):
             among = self._parents[lower][among]
             room += counts.slices[lower - 1][among], counts.pods[lower - 1][among]

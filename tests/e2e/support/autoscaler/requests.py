@@ -14,7 +14,7 @@ def zonal_kwok_flags(sandbox, slots=10, **faults):
 
 
 def install_request_crd(plane):
-    """It has no schema. The tests with Kueue use the real one."""
+    """It has no schema."""
     schema = {"type": "object", "x-kubernetes-preserve-unknown-fields": True}
     version = {
         "name": "v1",
