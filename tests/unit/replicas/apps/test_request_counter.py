@@ -87,3 +87,44 @@ async def test_refusal_that_is_taken_as_zero_is_not_a_count():
         await asyncio.sleep(1)
 
     assert seen == [False, True, True]
+
+
+def gauge_page(**series):
+    lines = []
+    for name, by_labels in series.items():
+        lines.append(f"# TYPE sglang:{name} gauge")
+        lines += [f"sglang:{name}{{{labels}}} {value}" for labels, value in by_labels.items()]
+    return "\n".join(lines)
+
+
+RANK = 'tp_rank="0"'
+BY_PRIORITY = {f'{RANK},priority=""': 10, f'{RANK},priority="1"': 7, f'{RANK},priority="5"': 3}
+DECODER = gauge_page(
+    num_queue_reqs={RANK: 1},
+    num_decode_prealloc_queue_reqs={RANK: 4},
+    num_decode_transfer_queue_reqs={RANK: 2},
+    num_prefill_bootstrap_queue_reqs={},
+)
+
+
+@pytest.mark.parametrize(
+    ("page", "gauges", "load"),
+    [
+        (gauge_page(num_queue_reqs={RANK: 6, 'tp_rank="1"': 4}), ["num_queue_reqs"], 10),
+        (gauge_page(num_queue_reqs=BY_PRIORITY), ["num_queue_reqs"], 10),
+        (gauge_page(num_queue_reqs=BY_PRIORITY), ['num_queue_reqs{priority="5"}'], 3),
+        (DECODER, ["num_queue_reqs"], 7),
+        (DECODER, ["num_queue_reqs", "num_decode_transfer_queue_reqs"], 7),
+        (
+            gauge_page(num_queue_reqs=BY_PRIORITY, num_prefill_inflight_queue_reqs=BY_PRIORITY),
+            ["num_queue_reqs"],
+            20,
+        ),
+    ],
+    ids=["plain", "priorities", "one priority", "decoder", "queue named too", "prefill"],
+)
+async def test_each_request_of_sglang_counts_once(page, gauges, load):
+    entry = RequestsEntry(url="http://server/metrics", gauges=tuple(f"sglang:{g}" for g in gauges))
+    requests = RequestCounter(entry, Mock(get=AsyncMock(return_value=page.encode()), timeout_s=5))
+
+    assert await requests.count() == (load, "")

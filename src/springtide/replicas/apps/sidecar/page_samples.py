@@ -2,6 +2,7 @@
 
 import math
 import re
+from collections.abc import Sequence
 from typing import Final
 
 import msgspec
@@ -18,6 +19,15 @@ _LATENCY_HISTOGRAMS: Final = {
 }
 """By the gauge of running requests. One that counted health checks would keep its pod busy."""
 _NIM_GAUGES: Final = ("num_requests_running", "num_requests_waiting")
+_SGLANG_QUEUE: Final = "sglang:num_queue_reqs"
+_SGLANG_TRANSFER_QUEUES: Final = (
+    "sglang:num_prefill_bootstrap_queue_reqs",
+    "sglang:num_prefill_prealloc_queue_reqs",
+    "sglang:num_prefill_inflight_queue_reqs",
+    "sglang:num_decode_prealloc_queue_reqs",
+    "sglang:num_decode_transfer_queue_reqs",
+)
+"""Requests also wait in these with `--disaggregation-mode`. Each release has only some of them."""
 
 
 class EndedRequests(msgspec.Struct, frozen=True):
@@ -39,13 +49,34 @@ def is_declared_gauge(lines: list[str], name: str) -> bool:
     return f"# TYPE {name} gauge" in lines
 
 
-def resolve_gauge(lines: list[str], gauge: str) -> str:
-    """Return the gauge as this page names it: newer NIMs pass vLLM's names through."""
-    name, _ = parse_gauge(gauge)
-    is_missing = name in _NIM_GAUGES and not is_declared_gauge(lines, name)
-    if is_missing and is_declared_gauge(lines, f"vllm:{name}"):
-        return f"vllm:{gauge}"
-    return gauge
+def resolve_gauges(lines: list[str], gauges: Sequence[str]) -> list[str]:
+    """Return the gauges that stand for the configured ones on this page."""
+    names = [parse_gauge(gauge)[0] for gauge in gauges]
+    resolved = []
+    for name, gauge in zip(names, gauges, strict=True):
+        # Newer NIMs pass vLLM's names through.
+        is_missing = name in _NIM_GAUGES and not is_declared_gauge(lines, name)
+        if is_missing and is_declared_gauge(lines, f"vllm:{name}"):
+            resolved.append(f"vllm:{gauge}")
+        else:
+            resolved.append(gauge)
+        if name == _SGLANG_QUEUE:
+            for other in _SGLANG_TRANSFER_QUEUES:
+                if other not in names and is_declared_gauge(lines, other):
+                    resolved.append(other + gauge.removeprefix(name))
+    return resolved
+
+
+def gauge_values(samples: list[Sample], name: str, labels: dict[str, str]) -> list[float]:
+    """Return the values of the series that have these labels. An absent label is an empty one."""
+    if name.startswith("sglang:"):
+        # With priority scheduling, this series is the total of those with a priority.
+        labels = {"priority": ""} | labels
+    return [
+        sample.value
+        for sample in samples
+        if all(sample.labels.get(key, "") == value for key, value in labels.items())
+    ]
 
 
 def read_ended(lines: list[str], gauges: list[str]) -> EndedRequests | None:

@@ -21,9 +21,10 @@ from springtide.edge.http.errors import HttpStatusError, MalformedHttpResponseEr
 from springtide.replicas.apps.sidecar.arrivals import STILL_ARRIVING, ArrivalWatch
 from springtide.replicas.apps.sidecar.page_samples import (
     find_samples,
+    gauge_values,
     is_declared_gauge,
     read_ended,
-    resolve_gauge,
+    resolve_gauges,
 )
 from springtide.replicas.apps.sidecar.request_meter import PageReading, RequestMeter
 from springtide.replicas.apps.sidecar.slow_calls import LatePageError, MetricsPage
@@ -271,7 +272,7 @@ class RequestCounter:
                 f"the page is JSON; set {self._remedies.url} to one in Prometheus's text format",
             )
         lines = page.decode(errors="replace").splitlines()
-        gauges = [resolve_gauge(lines, gauge) for gauge in self._entry.gauges]
+        gauges = resolve_gauges(lines, self._entry.gauges)
         shown = sum(_total(lines, gauge, url, self._remedies) for gauge in gauges)
         now_s = asyncio.get_running_loop().time()
         self._meters[url].add(PageReading(at_s=now_s, shown=shown, ended=read_ended(lines, gauges)))
@@ -309,7 +310,7 @@ def _total(lines: list[str], gauge: str, url: str, remedies: Remedies) -> float:
     if not samples and is_declared_gauge(lines, name):
         # In multiprocess mode, prometheus_client prints no sample of a gauge before it is first set.
         return 0.0
-    values = [sample.value for sample in samples if labels.items() <= sample.labels.items()]
+    values = gauge_values(samples, name, labels)
     if not values:
         raise MalformedHttpResponseError(
             url, f"the page has no {gauge}; correct {remedies.gauges}, or enable the metric"
