@@ -45,3 +45,5 @@ rules:
   - {apiGroups: ["storage.k8s.io"], resources: ["csidrivers","csinodes","csistoragecapacities","storageclasses","volumeattachments"], verbs: [get, list, watch]}
   - {apiGroups: ["topology.volcano.sh"], resources: ["hypernodes"], verbs: [get, list, watch]}
   - {apiGroups: ["trainer.kubeflow.org"], resources: ["clustertrainingruntimes","trainingruntimes","trainjobs"], verbs: [get, list, watch]}
+  - {apiGroups: ["workload.serving.volcano.sh"], resources: ["modelservings"], verbs: [get, list, watch]}
+  - {apiGroups: ["workloads.x-k8s.io"], resources: ["rolebasedgroups"], verbs: [get, list, watch]}

@@ -59,6 +59,7 @@ KUBEFLOW = ("AscendJob", "PyTorchJob", "TFJob", "MPIJob", "XGBoostJob", "PaddleJ
 SERVING_KINDS = (
     *("LLMInferenceService", "NIMService", "NIMPipeline", "StormService", "RayClusterFleet"),
     *("VLLMRuntime", "DisaggregatedSet", "PodCliqueSet", "DynamoGraphDeployment", *REPLICATED),
+    *("RoleBasedGroup", "ModelServing"),
 )
 LIVES = {
     "Job": Life(*(nest("state.phase", phase) for phase in ("Running", "Failed", "Completed"))),
@@ -175,6 +176,7 @@ CHILD_KINDS = {
     "StormService": "RoleSet",
     "RayClusterFleet": "RayCluster",
     "PodCliqueSet": "PodClique",
+    "RoleBasedGroup": "RoleInstance",
     "DynamoGraphDeployment": "PodClique",
 }
 SERVING = {"ray.io/serve": "true"}

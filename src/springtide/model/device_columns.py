@@ -12,6 +12,7 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
+from springtide.base.records import fields_except
 from springtide.model.columns import Bool, Float32, Int32, Int64, Interner, grow_array
 from springtide.model.device import (
     Device,
@@ -23,10 +24,7 @@ from springtide.model.device import (
 )
 from springtide.model.device_load import node_load_score, node_load_scores, round_float32
 
-_KEY_WITHOUT_ID: Final = attrgetter(
-    "index", "slots", "memory_mib", "cores", "type", "numa", "mode", "is_healthy", "is_cordoned",
-    "mig_profiles", "network", "attributes", "status",
-)  # fmt: skip
+_KEY_WITHOUT_ID: Final = attrgetter(*fields_except(Device, "id", "links"))
 """The fields that do not depend on device IDs, which excludes links."""
 
 

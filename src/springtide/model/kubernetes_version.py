@@ -10,6 +10,8 @@ from typing import Final
 from springtide.model.node import Node
 
 V1_38: Final = 38
+NEWEST: Final = V1_38
+"""The latest release whose fields and rules Springtide knows."""
 _SKEW_MAX: Final = 3
 """By how many releases a kubelet may be older than its control plane."""
 

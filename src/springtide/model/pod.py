@@ -64,7 +64,8 @@ class PodSpec(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=Fal
     `required_node_terms` is None without required node affinity (all nodes match), and empty if the
     affinity has no terms (no node matches). `neighbours` holds the inter-pod constraints. The
     kubelet must declare all `required_features`. `fields` lists API fields that are set but not
-    evaluated, such as `volumes.disk`, so that reports can mention them.
+    evaluated, such as `volumes.disk`, so that reports can mention them. `unknown_fields` has
+    the paths, below `spec`, of those that Springtide does not know and that may decide its node.
     """
 
     containers: tuple[Container, ...] = ()
@@ -84,6 +85,7 @@ class PodSpec(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True, gc=Fal
     neighbours: InterPodConstraints = NO_INTER_POD_CONSTRAINTS
     device_claims: tuple[PodClaim, ...] = ()
     fields: tuple[str, ...] = ()
+    unknown_fields: tuple[str, ...] = ()
     has_request: bool = False
     """A ProvisioningRequest asks for its node. It is set only where a pool needs one."""
     is_own: bool = False

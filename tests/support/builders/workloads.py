@@ -93,6 +93,17 @@ _CLIQUES = [
 ]
 _SCALING_GROUPS = [{"name": "g", "replicas": 2, "cliqueNames": ["worker"]}]
 _COMPONENT = {"name": "llm", "multinode": {"nodeCount": 3}, "podTemplate": template(2)}
+_PATTERN = {"size": 3, "templateRef": {"name": "base"}, "leaderTemplatePatch": template(1)}
+_ROLE_GROUP = {
+    "roleTemplates": [{"name": "base", "template": template(2)}],
+    "roles": [{"name": "llm", "leaderWorkerPattern": _PATTERN}],
+}
+_SERVING_ROLE = {
+    "name": "llm",
+    "entryTemplate": template(1),
+    "workerReplicas": 2,
+    "workerTemplate": template(2),
+}
 _SPARK = {
     "driver": {"memory": "2g"},
     "executor": {"instances": 2, "gpu": {"name": GPU, "quantity": 2}},
@@ -179,6 +190,12 @@ MANIFESTS = {
             },
         ),
         manifest("nvidia.com/v1beta1", "DynamoGraphDeployment", {"components": [_COMPONENT]}),
+        manifest("workloads.x-k8s.io/v1alpha2", "RoleBasedGroup", _ROLE_GROUP),
+        manifest(
+            "workload.serving.volcano.sh/v1alpha1",
+            "ModelServing",
+            {"schedulerName": "default-scheduler", "template": {"roles": [_SERVING_ROLE]}},
+        ),
         manifest("sparkoperator.k8s.io/v1beta2", "SparkApplication", _SPARK),
         *(
             manifest(
@@ -218,7 +235,10 @@ EXPECTED = {kind: {"w-master-0": 1, **WORKERS} for kind in MANIFESTS} | {
     "NIMPipeline": WORKERS,
     "RayClusterFleet": {"w-head-0": 1, **WORKERS},
     "VLLMRuntime": {"w-0": 2, "w-1": 2},
-    "DisaggregatedSet": {"w-llm-0": 1, "w-llm-worker-0": 2, "w-llm-worker-1": 2},
+    **{
+        kind: {"w-llm-0": 1, "w-llm-worker-0": 2, "w-llm-worker-1": 2}
+        for kind in ("DisaggregatedSet", "RoleBasedGroup", "ModelServing")
+    },
     "DynamoGraphDeployment": {"w-llm-0": 2, "w-llm-worker-0": 2, "w-llm-worker-1": 2},
     "SparkApplication": {"w-driver-0": 0, "w-executor-0": 2, "w-executor-1": 2},
     **{kind: {"w-0": 2} for kind in REPLICATED},

@@ -2,14 +2,17 @@
 
 from collections import Counter, defaultdict
 from collections.abc import Hashable, Mapping, Sequence
+from operator import attrgetter
+from typing import Final
 
 import msgspec
 
 from springtide.apps.groups.membership import DiscoveredPool
+from springtide.base.records import fields_except
 from springtide.base.resource_names import CPU, MEMORY, is_extended_resource
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.templates.sanitize import TRANSIENT_TAINTS, sanitize_node
-from springtide.model.device import Inventory
+from springtide.model.device import Device, Inventory
 from springtide.model.device_profile import Homogeneity
 from springtide.model.node import Node
 from springtide.model.node_labels import (
@@ -22,6 +25,11 @@ from springtide.model.node_labels import (
 )
 from springtide.wire.config.nodegroups import TemplateEntry
 from springtide.wire.documents import DecodedInput
+
+_MODEL: Final = attrgetter(
+    *fields_except(Device, "id", "index", "numa", "links", "is_healthy", "is_cordoned", "status")
+)
+"""What the devices of two nodes of one variant have in common."""
 
 
 class Variant(msgspec.Struct, frozen=True, kw_only=True):
@@ -119,19 +127,7 @@ def _hardware(node: Node, families: Mapping[str, DeviceFamily]) -> Hashable:
 
 def _devices(node: Node, families: Mapping[str, DeviceFamily]) -> tuple[Hashable, ...]:
     return tuple(
-        (
-            *(
-                device.type,
-                device.memory_mib,
-                device.cores,
-                device.slots,
-                device.mode,
-                device.mig_profiles,
-            ),
-            device.network,
-            device.attributes,
-            *sorted(score for _, score in device.links),
-        )
+        (_MODEL(device), *sorted(score for _, score in device.links))
         for family in families.values()
         if isinstance(inventory := family.inventory(node), Inventory)
         for device in inventory.devices

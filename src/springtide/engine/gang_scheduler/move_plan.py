@@ -245,6 +245,8 @@ def _may_move(job: Job, task: Task) -> bool:
     pod, annotations = task.pod, task.pod.annotations
     if not (task.count and is_replica(pod)) or pod.gang_links or pod.facts.restarts_with_group:
         return False
+    if pod.spec.unknown_fields:
+        return False  # No node is known to suit its successor.
     # A member in the full mode has state, and a notebook has a user's work.
     if REPLICA in annotations or is_notebook(pod) or is_protected(job, task):
         return False

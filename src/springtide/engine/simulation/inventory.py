@@ -11,6 +11,7 @@ from typing import Final
 
 import msgspec
 
+from springtide.base.records import fields_except
 from springtide.engine.devices.family import DeviceFamily
 from springtide.engine.devices.rejections import unregistered
 from springtide.engine.simulation.cache import GenerationalCache
@@ -20,7 +21,7 @@ from springtide.engine.templates.device_profiles import (
     profile_of,
 )
 from springtide.engine.templates.homogeneity import reset_devices
-from springtide.model.device import Inventory
+from springtide.model.device import Device, Inventory
 from springtide.model.device_profile import DeviceProfile
 from springtide.model.node import Node
 from springtide.model.rejection import Rejection
@@ -40,16 +41,7 @@ RegistrationSplitter = Callable[[str], tuple[tuple[str, ...], tuple[str, ...]]]
 """Splits a registration into its text without device IDs, and those IDs."""
 
 _STABLE: Final = attrgetter(
-    "index",
-    "slots",
-    "memory_mib",
-    "cores",
-    "type",
-    "numa",
-    "mode",
-    "mig_profiles",
-    "network",
-    "attributes",
+    *fields_except(Device, "id", "links", "is_healthy", "is_cordoned", "status")
 )
 
 

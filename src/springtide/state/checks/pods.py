@@ -206,7 +206,9 @@ class PodChecks:
             from springtide.state.checks.releases import release_gaps  # noqa: PLC0415 - rare
 
             newest = self._state.snapshot.ledger.kubernetes_minor
-            yield from release_gaps(pod, self._decoded, newest, is_new=self._owners.is_manifest(pod))
+            yield from release_gaps(
+                pod, self._decoded, newest, is_new=self._owners.is_manifest(pod)
+            )
         yield from self._hami_dra_gaps(pod)
         yield from self._volcano_dra_gaps(pod)
         yield from self._multi_share_gaps(pod)
@@ -436,6 +438,11 @@ def _field_gaps(pod: Pod) -> Iterator[Gap]:
             yield Gap(message, resources)
         elif not field.endswith(".preferred"):
             yield Gap(f"its field {field} can rule out nodes, but is not evaluated.")
+    for field in pod.spec.unknown_fields:
+        yield Gap(
+            f"Springtide does not know its field spec.{field}, which may rule out nodes.",
+            remedy=UNKNOWN_FIELD_REMEDY,
+        )
 
 
 def _counted_only(vendor: str, resources: list[str]) -> Gap:

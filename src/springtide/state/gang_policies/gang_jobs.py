@@ -224,6 +224,9 @@ def _validate(job: Job) -> None:
         raise MalformedObjectError('metadata.labels["tor-affinity"]', reason)
     for task in job.pending:
         pod = task.pod
+        if pod.spec.unknown_fields:
+            reason = "this unknown field may rule out nodes; upgrade Springtide, or remove it."
+            raise MalformedObjectError(f"pod {pod.name}, spec.{pod.spec.unknown_fields[0]}", reason)
         if text := pod.annotations.get(RANK_ANNOTATION):
             parse_integer(text, f'pod {pod.name}, metadata.annotations["{RANK_ANNOTATION}"]')
         resource, _ = accelerator_request(pod.spec)

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Final, Self
 from msgspec.structs import asdict, replace
 
 from springtide.base.formatting import pluralize
+from springtide.base.records import fields_except
 from springtide.base.selectors import NodeSelectorTerm
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.engine.templates.launch import needs_request
@@ -33,7 +34,7 @@ if TYPE_CHECKING:
 
 HOLDERS_MAX: Final = 3
 _WORDED_FIELDS: Final = attrgetter(
-    "state", "system", "queue", "reason", "remedy", "behind", "quote", "cause", "limit"
+    *fields_except(Admission, "pods", "updates", "later_tolerations", "shortfalls", "victims")
 )
 VOLCANO_GATE: Final = "scheduling.volcano.sh/queue-allocation-gate"
 

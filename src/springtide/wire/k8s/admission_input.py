@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 import msgspec
 
 from springtide.base.patterns import lazy_pattern
+from springtide.model.kubernetes_version import NEWEST
 from springtide.model.pod import Pod, PodSpec
 from springtide.model.problem import InputProblem
 from springtide.model.quotas import QuotaScope
@@ -179,6 +180,16 @@ class ApiAdmission(msgspec.Struct, frozen=True, kw_only=True):
     server_admitted: frozenset[str] = frozenset()
     notes: tuple[str, ...] = ()
     problems: tuple[InputProblem, ...] = ()
+
+    def doubt_about(self, label: str) -> str:
+        """Return why a rejection may not hold, or ''. A later release may have added the field."""
+        rejection = self.rejections.get(label, "")
+        if self.objects.kubernetes_minor <= NEWEST or not rejection.startswith("unknown field"):
+            return ""
+        return (
+            f"Kubernetes 1.{NEWEST} would reject it, but the cluster is newer: {rejection}. "
+            "Check it with --server-dry-run."
+        )
 
 
 def object_of(pod: Pod) -> str:

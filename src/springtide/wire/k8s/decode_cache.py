@@ -130,15 +130,26 @@ def is_present(raw: Raw | bytes) -> bool:
     return len(raw) > len(NULL) or bytes(raw) not in {b"", NULL}
 
 
-def decode_typed[T](raw: Raw | bytes, decoder: msgspec.json.Decoder[T], *, path: str = "") -> T:
+def decode_typed[T](
+    raw: Raw | bytes,
+    decoder: msgspec.json.Decoder[T],
+    *,
+    path: str = "",
+    unknown: list[str] | None = None,
+) -> T:
     """Decode a value, or raise MalformedObjectError with the full field path.
 
     The API treats null as absent. For speed, nulls are removed only if the first attempt fails.
+    So are unknown fields, whose paths are added to `unknown` unless a struct takes them.
     """
     try:
         return decoder.decode(raw)
     except msgspec.ValidationError:
         value = without_nulls(decode_untyped(raw))
+    # Imported late to keep start-up fast.
+    from springtide.wire.k8s.unknown_fields import set_aside  # noqa: PLC0415
+
+    set_aside(value, decoder.type, unknown)
     try:
         return decoder.decode(msgspec.json.encode(value))
     except msgspec.ValidationError as error:

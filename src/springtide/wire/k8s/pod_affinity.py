@@ -4,10 +4,9 @@ The API server merges `matchLabelKeys` and `mismatchLabelKeys` into selectors wh
 `merge_label_keys` does the same for manifests.
 """
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 
 from springtide.base.selectors import LabelSelector, LabelSelectorRequirement, label_selector
@@ -20,24 +19,21 @@ from springtide.model.pod_affinity import (
 )
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.decode_cache import decode_typed, is_present
 
 HARD: Final = "DoNotSchedule"
 SOFT: Final = "ScheduleAnyway"
 HONOR: Final = "Honor"
 IGNORE: Final = "Ignore"
 
-_SPREAD: Final = msgspec.json.Decoder(tuple[schema.TopologySpreadConstraint, ...])
-
 
 def to_inter_pod_constraints(
-    spec: schema.PodSpec, affinity: schema.Affinity, *, path: str
+    affinity: schema.Affinity, spread: Sequence[schema.TopologySpreadConstraint], *, path: str
 ) -> InterPodConstraints:
     """Convert a spec's inter-pod constraints, or raise MalformedObjectError."""
     pod_affinity, anti_affinity = affinity.pod_affinity, affinity.pod_anti_affinity
     hard = "requiredDuringSchedulingIgnoredDuringExecution"
     result = InterPodConstraints(
-        spread=_spread(spec, path=f"{path}.topologySpreadConstraints"),
+        spread=_spread(spread, path=f"{path}.topologySpreadConstraints"),
         affinity=_required(pod_affinity, path=f"{path}.affinity.podAffinity.{hard}"),
         anti_affinity=_required(anti_affinity, path=f"{path}.affinity.podAntiAffinity.{hard}"),
         preferred_affinity=_preferred(pod_affinity),
@@ -72,10 +68,9 @@ def to_selector(selector: schema.LabelSelector | None) -> LabelSelector | None:
     return label_selector(selector.match_labels, expressions)
 
 
-def _spread(spec: schema.PodSpec, *, path: str) -> tuple[SpreadConstraint, ...]:
-    if not is_present(spec.topology_spread_constraints):
-        return ()
-    constraints = decode_typed(spec.topology_spread_constraints, _SPREAD, path=path)
+def _spread(
+    constraints: Sequence[schema.TopologySpreadConstraint], *, path: str
+) -> tuple[SpreadConstraint, ...]:
     for index, constraint in enumerate(constraints):
         _validate_constraint(constraint, path=f"{path}[{index}]")
     return tuple(to_constraint(constraint) for constraint in constraints)

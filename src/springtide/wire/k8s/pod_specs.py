@@ -4,13 +4,14 @@ Specs are cached by their raw fragments, so only the first replica is converted.
 applies API server defaults: host ports for `hostNetwork` pods, and requests from limits.
 """
 
-from collections.abc import Hashable, Iterable
+from collections.abc import Iterable
 from functools import partial
 from operator import attrgetter
-from typing import Final
+from typing import Any, Final
 
 import msgspec
 
+from springtide.base.records import fields_except
 from springtide.base.resource_names import is_extended_resource
 from springtide.base.selectors import NodeSelectorTerm
 from springtide.base.taints import Toleration
@@ -34,12 +35,34 @@ _RESTART_ALL_ACTION: Final = "RestartAllContainers"
 DEFAULT_SCHEDULER: Final = "default-scheduler"
 ALWAYS: Final = "Always"
 
-_CONTAINER_KEY: Final = attrgetter(
-    "name", "resources", "ports", "restart_policy", "restart_policy_rules"
+
+def _key_fields(struct: type[msgspec.Struct], *left_out: str) -> tuple[str, ...]:
+    unread = [
+        field.name for field in msgspec.structs.fields(struct) if field.default is schema.UNREAD
+    ]
+    return fields_except(struct, *unread, *left_out)
+
+
+# The fields that are left out often differ between pods that are scheduled alike.
+_CONTAINER_FIELDS: Final = _key_fields(
+    schema.Container, "image", "command", "args", "env", "security_context", "startup_probe"
 )
+_SPEC_FIELDS: Final = _key_fields(
+    schema.PodSpec,
+    "containers",
+    "init_containers",
+    "volumes",
+    "node_name",
+    "workload_ref",
+    "scheduling_group",
+)
+_CONTAINER_KEY: Final = attrgetter(*_CONTAINER_FIELDS)
+_SPEC_KEY: Final = attrgetter(*_SPEC_FIELDS)
+_Values = tuple[Any, ...]
 _LABELS: Final = msgspec.json.Decoder(dict[str, str])
 _AFFINITY: Final = msgspec.json.Decoder(schema.Affinity)
-_TOLERATIONS: Final = msgspec.json.Decoder(tuple[Toleration, ...])
+_TOLERATIONS: Final = msgspec.json.Decoder(tuple[schema.Toleration, ...])
+_SPREAD: Final = msgspec.json.Decoder(tuple[schema.TopologySpreadConstraint, ...])
 _CLAIMS: Final = msgspec.json.Decoder(schema.ContainerClaims)
 _PORTS: Final = msgspec.json.Decoder(tuple[schema.ContainerPort, ...])
 
@@ -48,47 +71,47 @@ def to_spec(
     spec: schema.PodSpec, cache: DecodeCache, *, path: str = "spec", is_manifest: bool = False
 ) -> PodSpec:
     """Return the interned model spec, or raise MalformedObjectError."""
-    key = _key(spec, is_manifest=is_manifest)
-    return cache.cached_spec(key) or cache.spec(
-        key, partial(_convert, spec, cache, path=path, is_manifest=is_manifest)
+    parts = (
+        _SPEC_KEY(spec),
+        [*map(_CONTAINER_KEY, spec.containers)],
+        spec.init_containers and [*map(_CONTAINER_KEY, spec.init_containers)],
+        # Other volumes have generated names that differ per pod.
+        [volume for volume in spec.volumes if volume.affects_filtering],
+        is_manifest,
     )
+    key = fragment_key(parts)
+    return cache.cached_spec(key) or cache.spec(key, partial(_convert, parts, cache, path))
 
 
-def _convert(obj: schema.PodSpec, cache: DecodeCache, *, path: str, is_manifest: bool) -> PodSpec:
-    spec = _SpecConverter(obj, cache, path=path, is_manifest=is_manifest).spec()
+def _convert(parts: _Values, cache: DecodeCache, path: str) -> PodSpec:
+    """Convert the parts of a cache key. A field that the key lacks cannot reach the result."""
+    values, containers, init_containers, volumes, is_manifest = parts
+    keyed = schema.PodSpec(
+        **dict(zip(_SPEC_FIELDS, values, strict=True)),
+        containers=tuple(map(_keyed_container, containers)),
+        init_containers=tuple(map(_keyed_container, init_containers)),
+        volumes=tuple(volumes),
+    )
+    spec = _SpecConverter(keyed, cache, path=path, is_manifest=is_manifest).spec()
     return apply_request_defaults(spec) if is_manifest else spec
 
 
-def _key(spec: schema.PodSpec, *, is_manifest: bool) -> Hashable:
-    """Return a cache key of all relevant fields, without converting them."""
-    return fragment_key(
-        (
-            [*map(_CONTAINER_KEY, spec.containers)],
-            spec.init_containers and [*map(_CONTAINER_KEY, spec.init_containers)],
-            spec.node_selector,
-            spec.affinity,
-            spec.tolerations,
-            spec.topology_spread_constraints,
-            spec.overhead,
-            spec.resources,
-            spec.scheduler_name,
-            spec.priority,
-            spec.preemption_policy,
-            spec.scheduling_gates,
-            spec.resource_claims,
-            # Other volumes have generated names that differ per pod.
-            [volume for volume in spec.volumes if volume.affects_filtering],
-            is_manifest,
-            spec.host_network,
-            spec.host_users,
-        )
-    )
+def _keyed_container(values: _Values) -> schema.Container:
+    return schema.Container(**dict(zip(_CONTAINER_FIELDS, values, strict=True)))
 
 
 class _SpecConverter:
     """Converts one spec, tracking the field path for errors."""
 
-    __slots__ = ("_cache", "_has_host_ports", "_is_manifest", "_path", "_spec")
+    __slots__ = (
+        "_cache",
+        "_claim_users",
+        "_has_host_ports",
+        "_is_manifest",
+        "_path",
+        "_spec",
+        "_unknown",
+    )
 
     def __init__(
         self, spec: schema.PodSpec, cache: DecodeCache, *, path: str, is_manifest: bool
@@ -97,17 +120,23 @@ class _SpecConverter:
         self._cache = cache
         self._path = path
         self._is_manifest = is_manifest
+        self._claim_users: dict[str, list[str]] = {}
+        self._unknown = [*spec.unknown_fields]
         # Stored pods already have their host ports defaulted.
         self._has_host_ports = is_manifest and spec.host_network
 
     def spec(self) -> PodSpec:
         spec, path = self._spec, self._path
-        affinity = self._affinity()
+        affinity = self._decode(spec.affinity, _AFFINITY, "affinity") or schema.Affinity()
+        spread = self._decode(
+            spec.topology_spread_constraints, _SPREAD, "topologySpreadConstraints"
+        )
         requests, limits = self._cache.requirements(spec.resources, f"{path}.resources")
-        neighbours = to_inter_pod_constraints(spec, affinity, path=path)
+        self._decode(spec.resources, _CLAIMS, "resources")
+        neighbours = to_inter_pod_constraints(affinity, spread or (), path=path)
         return PodSpec(
-            containers=self._containers(spec.containers, "containers"),
             init_containers=self._containers(spec.init_containers, "initContainers"),
+            containers=self._containers(spec.containers, "containers"),
             overhead=self._cache.quantities(spec.overhead, f"{path}.overhead"),
             requests=requests or (),
             limits=limits,
@@ -125,19 +154,36 @@ class _SpecConverter:
             fields=unevaluated_fields(
                 spec, affinity, neighbours.spread, is_manifest=self._is_manifest
             ),
+            unknown_fields=tuple(self._unknown),
         )
+
+    def _decode[T](
+        self, raw: msgspec.Raw, decoder: msgspec.json.Decoder[T], field: str
+    ) -> T | None:
+        """Decode a part of the spec, if it is present, and keep the paths of its unknown fields."""
+        if not is_present(raw):
+            return None
+        unknown: list[str] = []
+        value = decode_typed(raw, decoder, path=f"{self._path}.{field}", unknown=unknown)
+        for path in unknown:
+            self._unknown.append(field + path if path.startswith("[") else f"{field}.{path}")
+        return value
 
     def _containers(
         self, containers: tuple[schema.Container, ...], field: str
     ) -> tuple[Container, ...]:
         is_init = field == "initContainers"
         return tuple(
-            self._container(container, f"{self._path}.{field}[{index}]", is_init=is_init)
+            self._container(container, f"{field}[{index}]", is_init=is_init)
             for index, container in enumerate(containers)
         )
 
-    def _container(self, container: schema.Container, path: str, *, is_init: bool) -> Container:
-        requests, limits = self._cache.requirements(container.resources, f"{path}.resources")
+    def _container(self, container: schema.Container, field: str, *, is_init: bool) -> Container:
+        path = f"{self._path}.{field}.resources"
+        requests, limits = self._cache.requirements(container.resources, path)
+        if resources := self._decode(container.resources, _CLAIMS, f"{field}.resources"):
+            for claim in resources.claims:
+                self._claim_users.setdefault(claim.name, []).append(container.name)
         if requests is None:
             # An API server always stores these, so only a hand-written pod omits them.
             requests = tuple(pair for pair in limits if is_extended_resource(pair[0]))
@@ -145,7 +191,7 @@ class _SpecConverter:
             name=container.name,
             requests=requests,
             limits=limits,
-            host_ports=self._host_ports(container, f"{path}.ports"),
+            host_ports=self._host_ports(container, f"{field}.ports"),
             is_sidecar=is_init and container.restart_policy == ALWAYS,
         )
 
@@ -154,29 +200,14 @@ class _SpecConverter:
             name=claim.name,
             claim=claim.resource_claim_name or "",
             template=claim.resource_claim_template_name or "",
-            containers=(
-                *self._users(claim.name, self._spec.init_containers, "initContainers"),
-                *self._users(claim.name, self._spec.containers, "containers"),
-            ),
+            containers=tuple(dict.fromkeys(self._claim_users.get(claim.name, ()))),
         )
 
-    def _users(
-        self, claim: str, containers: tuple[schema.Container, ...], field: str
-    ) -> Iterable[str]:
-        for index, container in enumerate(containers):
-            if is_present(container.resources):
-                path = f"{self._path}.{field}[{index}].resources"
-                used = decode_typed(container.resources, _CLAIMS, path=path).claims
-                if any(entry.name == claim for entry in used):
-                    yield container.name
-
-    def _host_ports(self, container: schema.Container, path: str) -> tuple[HostPort, ...]:
-        if not is_present(container.ports):
+    def _host_ports(self, container: schema.Container, field: str) -> tuple[HostPort, ...]:
+        declared = self._decode(container.ports, _PORTS, field)
+        if not declared:
             return ()
-        ports = (
-            (self._host_port(port), port)
-            for port in decode_typed(container.ports, _PORTS, path=path)
-        )
+        ports = ((self._host_port(port), port) for port in declared)
         return tuple(
             HostPort(
                 port=number,
@@ -190,23 +221,18 @@ class _SpecConverter:
     def _host_port(self, port: schema.ContainerPort) -> int:
         return port.host_port or (port.container_port if self._has_host_ports else 0)
 
-    def _affinity(self) -> schema.Affinity:
-        if not is_present(self._spec.affinity):
-            return schema.Affinity()
-        return decode_typed(self._spec.affinity, _AFFINITY, path=f"{self._path}.affinity")
-
     def _node_selector(self) -> tuple[tuple[str, str], ...]:
-        if not is_present(self._spec.node_selector):
-            return ()
-        selector = decode_typed(
-            self._spec.node_selector, _LABELS, path=f"{self._path}.nodeSelector"
-        )
-        return tuple(sorted(selector.items()))
+        selector = self._decode(self._spec.node_selector, _LABELS, "nodeSelector")
+        return tuple(sorted(selector.items())) if selector else ()
 
     def _tolerations(self) -> tuple[Toleration, ...]:
-        if not is_present(self._spec.tolerations):
-            return ()
-        return decode_typed(self._spec.tolerations, _TOLERATIONS, path=f"{self._path}.tolerations")
+        entries = self._decode(self._spec.tolerations, _TOLERATIONS, "tolerations") or ()
+        return tuple(
+            [
+                Toleration(key=t.key, operator=t.operator, value=t.value, effect=t.effect)
+                for t in entries
+            ]
+        )
 
 
 def _required_terms(affinity: schema.NodeAffinity) -> tuple[NodeSelectorTerm, ...] | None:

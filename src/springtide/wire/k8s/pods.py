@@ -13,6 +13,7 @@ from typing import Final
 from msgspec import DecodeError, Raw, json
 from msgspec.structs import replace
 
+from springtide.base.records import fields_except
 from springtide.model.own_pods import is_own
 from springtide.model.pod import (
     EXTENDED_CLAIM,
@@ -49,7 +50,11 @@ DISRUPTED: Final = "DisruptionTarget"
 PREEMPTED: Final = "PreemptionByScheduler"
 
 _IS_PRIVILEGED: Final = re.compile(rb'"privileged"\s*:\s*true')
-_STATUS_KEY: Final = attrgetter("name", "allocated_resources", "resources")
+_STATUS_KEY: Final = attrgetter(
+    *fields_except(
+        schema.ContainerStatus, "state", "last_state", "restart_count", "started", "ready"
+    )
+)
 _NO_STATUS: Final = schema.PodStatus()
 _NO_CONDITION: Final = schema.Condition()
 

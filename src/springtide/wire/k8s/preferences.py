@@ -46,7 +46,7 @@ def _images(spec: schema.PodSpec) -> tuple[str, ...]:
 def _preferences(spec: schema.PodSpec, images: tuple[str, ...]) -> Preferences:
     affinity = schema.Affinity()
     if is_present(spec.affinity):
-        affinity = decode_typed(spec.affinity, _AFFINITY, path="spec.affinity")
+        affinity = decode_typed(spec.affinity, _AFFINITY, path="spec.affinity", unknown=[])
     pod_affinity, anti = affinity.pod_affinity, affinity.pod_anti_affinity
     nodes = affinity.node_affinity.preferred_during_scheduling_ignored_during_execution
     return Preferences(

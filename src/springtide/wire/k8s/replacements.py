@@ -7,7 +7,8 @@ import msgspec
 
 from springtide.model.disruption import ReplacementPolicies, ReplacementPolicy
 from springtide.wire.k8s import schema
-from springtide.wire.k8s.decode_cache import is_present
+from springtide.wire.k8s.decode_cache import decode_typed, is_present
+from springtide.wire.k8s.kinds import DECODERS
 from springtide.wire.k8s.schema import ApiStruct
 from springtide.wire.k8s.workloads import WorkloadEntry
 
@@ -52,7 +53,7 @@ def replacement_policies(workloads: Iterable[WorkloadEntry]) -> ReplacementPolic
 
 def decode_job_policy(data: msgspec.Raw) -> ReplacementPolicy:
     """Return the policy of one Job of a list or watch."""
-    return _job_policy(msgspec.json.decode(data, type=schema.Job))
+    return _job_policy(decode_typed(data, DECODERS["batch", "Job"]))
 
 
 def _job_policy(job: schema.Job) -> ReplacementPolicy:

@@ -89,7 +89,11 @@ ALLOWED: Final = (
     | _UNTYPED_POLICIES
     | workloads.TERMS
     | kueue_gates.FOLLOWED.union(kueue_gates.ASSUMED, kueue_schema.UNMODELLED)
-    | {info.encode_name for info in _TYPES if isinstance(info, inspect.Field)}
+    | {
+        info.encode_name
+        for info in _TYPES
+        if isinstance(info, inspect.Field) and info.default is not schema.UNREAD
+    }
 ) - _UNUSED
 ENUMERATED: Final = API_WORDS.union(
     (term for term in workloads.TERMS if term[:1].isupper()),

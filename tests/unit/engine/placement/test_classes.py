@@ -66,3 +66,33 @@ def test_a_replica_that_arrives_after_a_new_quota_is_limited() -> None:
     [(after, _)] = classifier.classify_runs([late])
 
     assert (before.quota_namespace, after.quota_namespace) == ("", FIRST.namespace)
+
+
+class Watched:
+    """A pod that records which of its fields are read."""
+
+    def __init__(self, item):
+        self.item, self.read = item, set()
+
+    def __getattr__(self, name):
+        self.read.add(name)
+        return getattr(self.item, name)
+
+
+@pytest.mark.parametrize("change", [change for change in CHANGES if "spec" not in change])
+def test_replicas_are_compared_in_every_field_that_their_class_depends_on(change):
+    selectors = PodSelectors(controllers={("ReplicaSet", FIRST.namespace, "web"): {"app": "web"}})
+    classifier = PodClassifier(
+        FAMILIES,
+        keys=frozenset({"app"}),
+        defaults=DefaultSelectors(selectors, frozenset({FIRST.spec.scheduler_name})),
+        quotas=QuotaTracker(LIMITS),
+    )
+    classified, second = Watched(replace(FIRST, **change)), Watched(replace(FIRST, **change))
+
+    classifier.class_of(classified)
+    classifier.classify_runs([classified.item, second])
+
+    assert "spec" in classified.read
+    # The name matters only for volumes, and pods with those are classified one by one.
+    assert classified.read - {"name"} <= second.read

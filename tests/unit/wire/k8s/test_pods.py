@@ -1,9 +1,11 @@
 """Pod objects as model records."""
 
 import json
+from pathlib import Path
 from typing import Any
 
 import pytest
+from msgspec.structs import replace
 
 from springtide.base import quantity
 from springtide.base.selectors import (
@@ -22,7 +24,7 @@ from springtide.model.pod_affinity import (
 )
 from springtide.model.volumes import ClaimVolume, DiskKind, DiskVolume, EphemeralVolume
 from springtide.wire.errors import MalformedObjectError
-from springtide.wire.k8s import DecodeCache, decode_pod
+from springtide.wire.k8s import DecodeCache, api_fields, decode_pod
 
 CPU_1 = (("cpu", quantity.parse("1")),)
 CPU_2 = (("cpu", quantity.parse("2")),)
@@ -580,3 +582,67 @@ def test_affinity_terms_are_decoded_without_merging_label_keys() -> None:
 
 def test_pods_without_inter_pod_constraints_share_one_record() -> None:
     assert pod({"affinity": {}}).spec.neighbours is NO_INTER_POD_CONSTRAINTS
+
+
+RICH = {
+    "containers": [container(resources={"limits": {"cpu": "1"}}, ports=[{"containerPort": 80}])],
+    "hostNetwork": True,
+}
+PUBLISHED = json.loads(Path(api_fields.__file__).with_suffix(".json").read_text())["types"]
+
+
+def example_of(kind):
+    """Return a value of a type of Kubernetes' schema, with all its fields set."""
+    if kind.startswith("[]"):
+        return [example_of(kind[2:])]
+    if kind.startswith("{}"):
+        return {"cpu": example_of(kind[2:])}
+    if kind in PUBLISHED:
+        return {name: example_of(field) for name, field in PUBLISHED[kind].items()}
+    return {"integer": 1, "boolean": True}.get(kind, "1")
+
+
+def spec_or_error(spec, cache):
+    try:
+        return pod(spec, cache=cache).spec
+    except MalformedObjectError as error:
+        return str(error)
+
+
+def test_no_field_of_a_pod_gets_the_cached_spec_of_a_pod_without_it():
+    cache, (main,) = DecodeCache(), RICH["containers"]
+    variants = [RICH | {name: value} for name, value in example_of("core.v1.PodSpec").items()]
+    for name, value in example_of("core.v1.Container").items():
+        variants.append(RICH | {"containers": [main | {name: value}]})
+    for name, value in example_of("core.v1.Volume").items():
+        variants.append(RICH | {"volumes": [{name: value}]})
+
+    cached = [spec_or_error(spec, cache) for spec in (RICH, *variants)]
+
+    assert cached == [spec_or_error(spec, DecodeCache()) for spec in (RICH, *variants)]
+    assert len(set(cached)) > 20
+
+
+def test_only_the_fields_of_kubernetes_that_are_not_modelled_are_unknown():
+    spec = example_of("core.v1.PodSpec")
+    spec["topologySpreadConstraints"][0] |= {
+        "whenUnsatisfiable": "DoNotSchedule",
+        "nodeAffinityPolicy": "Honor",
+        "nodeTaintsPolicy": "Honor",
+    }
+    del spec["initContainers"]
+
+    assert set(pod(spec).spec.unknown_fields) == {
+        "podNetwork",
+        "containers[0].hostCgroupNamespace",
+        "resourceClaims[0].source",
+    }
+
+
+def test_unknown_field_is_named_and_the_rest_of_its_pod_is_read():
+    tolerations = [{"key": "gpu", "operator": "Exists", "expression": "true"}]
+    known = pod(RICH | {"tolerations": [{"key": "gpu", "operator": "Exists"}]}).spec
+
+    spec = pod(RICH | {"novelty": 1, "unset": None, "tolerations": tolerations}).spec
+
+    assert spec == replace(known, unknown_fields=("novelty", "tolerations[0].expression"))

@@ -55,8 +55,9 @@ class JobStatuses:
         rejections = self._decoded.admission.rejections
         new = next(filter(self._owners.is_manifest, job.pods), None)
         labels = (job.label, *(submitted_labels(new) if new and rejections else ()))
-        if rejection := next(filter(None, map(rejections.get, labels)), ""):
-            return Rejected(rejection=rejection)
+        for label in labels:
+            if label in rejections and not self._decoded.admission.doubt_about(label):
+                return Rejected(rejection=rejections[label])
         if job.label in self._paused:
             return Paused()
         if job.is_left_out:

@@ -6,8 +6,10 @@ carries its own slices.
 
 from collections import defaultdict
 from collections.abc import Collection, Hashable
+from operator import attrgetter
 from typing import Final
 
+from springtide.base.records import fields_except
 from springtide.engine.scheduler.dra.node_copy import copy_slices
 from springtide.engine.scheduler.dra.pools import (
     PoolDevice,
@@ -20,11 +22,12 @@ from springtide.engine.scheduler.dra.pools import (
 from springtide.engine.scheduler.dra.selector_analysis import referenced_attributes
 from springtide.model.node import Node
 from springtide.model.resource_claims import DraObjects
-from springtide.model.resource_slices import PoolName, ResourceSlice, TaintRule
+from springtide.model.resource_slices import PoolName, ResourceSlice, SliceDevice, TaintRule
 
 NODE_POOLS_MAX: Final = 1 << 17
 _SPARE_NODES: Final = 8192
 _NO_OBJECTS: Final = DraObjects()
+_SEARCHED: Final = attrgetter(*fields_except(SliceDevice, "attributes", "scope"))
 _Names = frozenset[str] | None
 
 
@@ -174,12 +177,6 @@ def _device(candidate: PoolDevice, names: frozenset[str] | None) -> Hashable:
     return (
         candidate.skips_operations,
         candidate.unknown and candidate.unknown.reason,
-        bool(device.unknown_fields),
-        device.name,
         referenced_attributes(device, names),
-        device.capacity,
-        device.consumes,
-        device.taints,
-        device.allows_multiple,
-        device.is_partial,
+        _SEARCHED(device),
     )

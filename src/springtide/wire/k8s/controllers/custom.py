@@ -51,6 +51,7 @@ def custom_state(
         return DesiredState()
     unsupported = [test.path for test in row.unsupported if root.passes(test)]
     caveats = [Caveat(path, _UNSUPPORTED, reach=Reach(only_narrows=True)) for path in unsupported]
+    caveats += row.keys.unknown_in(root["spec"])
     root = row.resolve(root, _visible(runtimes, resource, row), caveats)
     for gap in row.gaps:
         if root.passes(When(gap.path)):
@@ -212,6 +213,10 @@ def _defaults(root: Field, rule: RoleRule, row: WorkloadKind, role: str) -> dict
     labels |= {key: text or f"{workload[:50]}-new" for key, text in rule.added_labels}
     if row.rank_labels and rule.suffix == WORKER:
         role, labels[row.rank_labels[0]] = role.removesuffix(WORKER), "1"
+    elif row.leader_label and rule.suffix == WORKER:
+        role = role.removesuffix(WORKER)
+    elif row.leader_label:
+        labels.update([row.leader_label])
     if role and row.role_labels:
         labels[row.role_labels[0]] = role.lower() if row.has_fixed_roles else role
     return {"metadata": {"labels": labels}, "spec": inherited}

@@ -81,6 +81,15 @@ class Caveat(msgspec.Struct, frozen=True):
     reach: Reach = Reach()
 
 
+def unknown_field(path: str) -> Caveat:
+    """Report a field that may add pods, remove pods, or rule out nodes."""
+    message = (
+        f"Springtide does not know its field {path}, which may change its pods or their nodes. "
+        "If the name is right, check the effect yourself."
+    )
+    return Caveat("", message)
+
+
 class DesiredState(msgspec.Struct, frozen=True, kw_only=True):
     """The roles of a workload, split evenly into `gangs` gangs of at least `gang_minimum` pods.
 

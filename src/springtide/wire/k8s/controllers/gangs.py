@@ -24,7 +24,7 @@ from springtide.wire.k8s.controllers.desired import DesiredState, WorkloadRole
 from springtide.wire.k8s.controllers.kind import COMPLETION_INDEX, WorkloadKind
 from springtide.wire.k8s.controllers.missing import desired_state
 from springtide.wire.k8s.controllers.table import JOB_SET, TABLE, WORKLOAD_KINDS, row_of
-from springtide.wire.k8s.decode_cache import DecodeCache
+from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed
 from springtide.wire.k8s.pod_specs import to_spec
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey, namespace_of
 
@@ -97,7 +97,7 @@ def stored_gangs(entry: WorkloadEntry, scheduler: str) -> WorkloadGangs:
 
 def decode_workload(data: msgspec.Raw, group: str, kind: str) -> WorkloadEntry:
     """Decode a Job or an operator's object of a list or watch, which may lack its kind."""
-    obj = (_JOB_DECODER if group == _JOB.group else _CUSTOM_DECODER).decode(data)
+    obj = decode_typed(data, _JOB_DECODER) if group == _JOB.group else _CUSTOM_DECODER.decode(data)
     key = WorkloadKey(group, kind, namespace_of(obj.metadata), obj.metadata.name)
     return WorkloadEntry(key, obj, "", obj.metadata.uid)
 

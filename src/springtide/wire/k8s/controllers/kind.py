@@ -15,6 +15,7 @@ from msgspec import Struct
 from springtide.model.pod import ALL_PEERS, Owner, Pod
 from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, Milestone, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, When
+from springtide.wire.k8s.controllers.keys import Keys
 from springtide.wire.k8s.workloads import WorkloadKey
 
 COMPLETION_INDEX: Final = "batch.kubernetes.io/job-completion-index"
@@ -218,6 +219,9 @@ class WorkloadKind(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     rules: str = ""
     # Whether a live cluster is asked for it; see `ApiKind`.
     listing: Literal["queued", "report", "never"] = "queued"
+    # The keys of its spec, and of the specs of its `runtimes`.
+    keys: Keys = Keys()
+    runtime_keys: Keys = Keys()
     roles: tuple[RoleRule, ...] = ()
     gang: GangRule | None = None
     # The labels in which the controller writes the workload's name and a pod's role.
@@ -227,6 +231,8 @@ class WorkloadKind(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
     mark: tuple[str, str] | None = None
     # The labels that number the pods of a group. The role of all but the first ends in `-worker`.
     rank_labels: tuple[str, ...] = ()
+    # Instead of those, the label and value that only the first pod of a group has.
+    leader_label: tuple[str, str] | None = None
     # The beginnings of further labels that its operator gives the pods.
     other_labels: tuple[str, ...] = ()
     # The kinds of the objects that hold its templates: namespaced, then any cluster-scoped one.
@@ -401,6 +407,8 @@ class WorkloadKind(Struct, frozen=True, kw_only=True, forbid_unknown_fields=True
         for key in self.role_labels:
             if key in labels:
                 is_worker = any(labels.get(rank, "0") != "0" for rank in self.rank_labels)
+                if self.leader_label:
+                    is_worker = self.leader_label[0] not in labels
                 return labels[key].lower() + (WORKER if is_worker else "")
         return ""
 

@@ -24,6 +24,7 @@ from springtide.wire.k8s.controllers.desired import (
     WorkloadRole,
     as_written,
     phases_of,
+    unknown_field,
 )
 from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.ownership import Ownership
@@ -203,6 +204,9 @@ def desired_state(
         state = custom_state(entry.workload, WORKLOAD_KINDS[entry.key[:2]], runtimes, scheduler)
     else:
         state = with_gang(builtin_state(entry.workload), entry.workload, scheduler)
+        if paths := entry.workload.spec.unknown_fields:
+            unknown = [unknown_field(f"spec.{path}") for path in paths]
+            state = replace(state, caveats=(*state.caveats, *unknown))
     if entry.key[:2] == CRON_JOB:
         state = replace(state, roles=(replace(state.roles[0], path=_CRON_TEMPLATE),))
     count = sum(role.count for role in state.roles)

@@ -10,11 +10,20 @@ from msgspec.structs import replace
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.desired import Caveat, DesiredState, WorkloadRole
 from springtide.wire.k8s.controllers.fields import Field, to_field
+from springtide.wire.k8s.controllers.keys import Keys
 from springtide.wire.k8s.controllers.table import WORKLOAD_KINDS
 from springtide.wire.k8s.decode_cache import decode_typed
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 
 APP_WRAPPER: Final = ("workload.codeflare.dev", "AppWrapper")
+_WRAPPER_KEYS: Final = Keys(
+    read=("suspend",),
+    harmless=("managedBy",),
+    # Kueue writes `podSetInfos` when it admits the workload.
+    below={
+        "components.*": Keys(read=("template",), harmless=("annotations", "podSets", "podSetInfos"))
+    },
+)
 _TEMPLATE: Final = msgspec.json.Decoder(schema.PodTemplate)
 _DEPTH_MAX: Final = 16
 _BUILT_IN: Final = {
@@ -76,7 +85,7 @@ def _unwrap(
     entry: WorkloadEntry, spec: Field, state_of: Callable[[WorkloadEntry], DesiredState]
 ) -> DesiredState:
     roles: list[WorkloadRole] = []
-    caveats: list[Caveat] = []
+    caveats = list(_WRAPPER_KEYS.unknown_in(spec))
     for component in spec.select("components.*.template"):
         kind = component["apiVersion"].text().rpartition("/")[0], component["kind"].text()
         if kind not in _BUILT_IN and kind not in WORKLOAD_KINDS:

@@ -6,6 +6,7 @@ A pattern is JSON with these holes. Whatever stays empty is left out.
 - `{$merge: [PATTERN, ...]}`: the patterns, each applied to those before as a strategic merge patch.
 - `{$copy: [KEY, ...], from: PATH}`: these keys of a map, by default of the role's entry.
 - `{$from: PATH, omit: [KEY, ...]}`: all other keys of a map.
+- `{$named: PATH, in: PATH, take: PATH}`: a field of that entry of a list whose name is at the first path.
 - `{$if: PATH, in: [VALUE, ...], then: PATTERN}`: the pattern, if that `When` passes.
 - `{$each: PATH, unless: PATH, item: PATTERN}`: a list with an item for each field at the path,
   unless the other list has an entry of its name. The paths in the item start at that field.
@@ -57,6 +58,11 @@ class Filler:
                     key: item for key, item in entry[source].mapping().items() if key not in keys
                 }
                 return self._take(Field(kept or None, entry[source].path), path)
+            case {"$named": name, "in": entries, "take": key}:
+                found = [
+                    e for e in entry[entries].entries() if e["name"].text() == entry[name].text()
+                ]
+                return self._take(found[0][key], path) if found else None
             case {"$if": test, "then": then}:
                 passes = entry.passes(When(test, tuple(pattern.get("in", ()))))
                 return self.fill(then, entry, path) if passes else None

@@ -1,5 +1,5 @@
-# The custom kinds of workload. `kind.py` explains the fields of a row, and `patterns.py` the words
-# that start with `$`. A kind comes after those that it creates.
+# The custom kinds of workload. `kind.py` explains the fields of a row, `keys.py` its `keys`, and
+# `patterns.py` the words that start with `$`. A kind comes after those that it creates.
 #
 # Springtide reads table.json, which loads faster. Run `make chart` to write it from this file.
 
@@ -9,6 +9,20 @@
   source: Volcano 1.15.1
   rules: volcano.VolcanoJob
   short_names: [vcjob, vj]
+  keys:
+    read: [minAvailable, schedulerName, priorityClassName, queue, policies, maxRetry]
+    harmless: [minSuccess, plugins, runningEstimate, ttlSecondsAfterFinished]
+    below:
+      networkTopology: &volcano-topology {read: [mode, highestTierAllowed, highestTierName]}
+      tasks.*:
+        read: [name, replicas, minAvailable, template, dependsOn, policies, topologyPolicy]
+        harmless: [maxRetry]
+        below:
+          partitionPolicy:
+            read: [partitionSize, minPartitions]
+            harmless: [totalPartitions]
+            below:
+              networkTopology: *volcano-topology
   roles:
     - path: spec.tasks.*
       name_path: name
@@ -31,6 +45,7 @@
     succeeded: [Completed]
     failed: [Failed, Aborted, Terminated]
     time_path: status.state.lastTransitionTime
+  unsupported: [{path: spec.tasks.*.topologyPolicy, values: [restricted, single-numa-node]}]
   idle: [{path: status.state.phase, values: [Completing, Aborting, Terminating]}]
   has_eviction_terms: true
 
@@ -39,6 +54,18 @@
   kind: AscendJob
   source: MindCluster 22bb3d98
   rules: kubeflow.CommonJob
+  keys:
+    read: [schedulerName]
+    harmless: [successPolicy]
+    below:
+      replicaSpecs.*: &replica-spec {read: [replicas, template, restartPolicy]}
+      runPolicy: &run-policy
+        read: [suspend, managedBy, activeDeadlineSeconds, backoffLimit, cleanPodPolicy]
+        harmless: [ttlSecondsAfterFinished]
+        below:
+          schedulingPolicy:
+            read: [minAvailable, queue, priorityClass]
+            harmless: [minResources, scheduleTimeoutSeconds]
   roles: [{path: spec.replicaSpecs.*, counts: &replicas [path: replicas]}]
   gang:
     when: [path: spec.runPolicy.schedulingPolicy]
@@ -60,6 +87,16 @@
   kind: PyTorchJob
   source: Training Operator 1.9
   rules: kubeflow.PyTorchJob
+  keys:
+    harmless: [nprocPerNode]
+    below:
+      pytorchReplicaSpecs.*: *replica-spec
+      runPolicy: *run-policy
+      elasticPolicy: &elastic-policy
+        read: [minReplicas]
+        harmless:
+          [maxReplicas, maxRestarts, metrics, nProcPerNode, rdzvBackend, rdzvConf, rdzvHost, rdzvId, rdzvPort,
+           standalone]
   roles: [{path: spec.pytorchReplicaSpecs.*, counts: *replicas}]
   name_labels: [training.kubeflow.org/job-name]
   operator: training-operator|mpi-operator
@@ -72,6 +109,12 @@
 - <<: *kubeflow-job
   kind: TFJob
   rules: kubeflow.TfJob
+  keys:
+    read: [enableDynamicWorker]
+    harmless: [successPolicy]
+    below:
+      tfReplicaSpecs.*: *replica-spec
+      runPolicy: *run-policy
   roles: [{path: spec.tfReplicaSpecs.*, counts: *replicas}]
 
 - <<: *kubeflow-job
@@ -79,6 +122,12 @@
   versions: [v2beta1, v1]
   source: MPI Operator 0.8
   rules: kubeflow.MpiJob
+  keys:
+    read: [launcherCreationPolicy, cleanPodPolicy]
+    harmless: [mainContainer, mpiImplementation, runLauncherAsWorker, slotsPerWorker, sshAuthMountPath]
+    below:
+      mpiReplicaSpecs.*: *replica-spec
+      runPolicy: *run-policy
   roles: [{path: spec.mpiReplicaSpecs.*, counts: *replicas}]
   child_kind: Job
   named_children: [Job]
@@ -86,16 +135,19 @@
 - <<: *kubeflow-job
   kind: XGBoostJob
   rules: kubeflow.KubeflowJob
+  keys: {below: {xgbReplicaSpecs.*: *replica-spec, runPolicy: *run-policy}}
   roles: [{path: spec.xgbReplicaSpecs.*, counts: *replicas}]
 
 - <<: *kubeflow-job
   kind: PaddleJob
   rules: kubeflow.PaddleJob
+  keys: {below: {paddleReplicaSpecs.*: *replica-spec, runPolicy: *run-policy, elasticPolicy: *elastic-policy}}
   roles: [{path: spec.paddleReplicaSpecs.*, counts: *replicas}]
 
 - <<: *kubeflow-job
   kind: JAXJob
   rules: kubeflow.KubeflowJob
+  keys: {below: {jaxReplicaSpecs.*: *replica-spec, runPolicy: *run-policy}}
   roles: [{path: spec.jaxReplicaSpecs.*, counts: *replicas}]
 
 - <<: &replicated-jobs
@@ -126,8 +178,34 @@
   group: jobset.x-k8s.io
   kind: JobSet
   versions: [v1alpha2]
-  source: JobSet 0.12.0
+  source: JobSet 0.13.1
   rules: jobset.JobSet
+  keys: &job-set
+    read: [suspend, managedBy, coordinator, failurePolicy, startupPolicy]
+    harmless: [activeDeadlineSeconds, network, successPolicy, ttlSecondsAfterFinished]
+    below:
+      volumeClaimPolicies.*: {read: [templates], harmless: [retentionPolicy]}
+      scheduling: &set-scheduling
+        harmless: &gang-policies [schedulingPolicy, disruptionMode]
+        below:
+          replicatedJobs.*:
+            harmless: [schedulingPolicy, disruptionMode, targetReplicatedJobs]
+            below:
+              job: &gang-policy {harmless: *gang-policies}
+      replicatedJobs.*:
+        read: [name, replicas, dependsOn]
+        harmless: [groupName]
+        below:
+          template:
+            read: [metadata]
+            below:
+              spec:
+                read: [template, parallelism, completions, backoffLimit, podFailurePolicy]
+                harmless:
+                  [activeDeadlineSeconds, backoffLimitPerIndex, completionMode, manualSelector, maxFailedIndexes,
+                   podReplacementPolicy, selector, successPolicy, suspend, ttlSecondsAfterFinished]
+                below:
+                  scheduling: *gang-policy
   gang:
     <<: &ordered-jobs
       staged:
@@ -153,6 +231,29 @@
   source: Kubeflow Trainer 2.4.0
   rules: trainer.TrainJob
   runtimes: [TrainingRuntime, ClusterTrainingRuntime]
+  runtime_keys: &training-runtime
+    below:
+      mlPolicy:
+        read: [numNodes]
+        harmless: [flux, jax, torch, xgboost]
+        below:
+          mpi: {read: [runLauncherAsNode], harmless: [mpiImplementation, numProcPerNode, sshAuthMountPath]}
+      podGroupPolicy:
+        harmless: [coscheduling]
+        below:
+          volcano: {below: {networkTopology: *volcano-topology}}
+      scheduling: *set-scheduling
+      template: {read: [metadata], below: {spec: *job-set}}
+  keys:
+    read: [runtimeRef, suspend, managedBy, podSpecOverrides]
+    harmless: [activeDeadlineSeconds, annotations, initializer, labels]
+    below:
+      trainer: {read: [numNodes, resourcesPerNode], harmless: [args, command, env, image, numProcPerNode]}
+      podTemplateOverrides.*: {read: [targetJobs, metadata, spec]}
+      runtimePatches.*:
+        harmless: [manager, time]
+        below:
+          trainingRuntimeSpec: *training-runtime
   gang: {<<: *ordered-jobs, when: [path: spec.podGroupPolicy]}
   has_volcano_spec: true
   borrows_labels: true
@@ -163,9 +264,26 @@
 
 - group: leaderworkerset.x-k8s.io
   kind: LeaderWorkerSet
-  source: LeaderWorkerSet 0.10.0
+  source: LeaderWorkerSet 1.1.0
   rules: leader_worker_set.LeaderWorkerSet
   short_names: [lws]
+  keys: &leader-worker-set
+    read: [replicas, startupPolicy]
+    harmless: [groupIdentity, groupReplacementPolicy, networkConfig, podTerminationPolicy, rolloutStrategy]
+    below:
+      leaderWorkerTemplate:
+        read: [size, leaderTemplate, workerTemplate, volumeClaimTemplates]
+        harmless:
+          [maxGroupRestarts, persistentVolumeClaimRetentionPolicy, restartBackoff, restartPolicy, subGroupPolicy]
+      placementPolicy:
+        read: [type]
+        harmless: [topology]
+        below:
+          subGroup: &exclusive-placement {read: [type], harmless: [topology]}
+      scheduling:
+        harmless: *gang-policies
+        below:
+          replica: {harmless: *gang-policies, below: {leader: *gang-policy, worker: *gang-policy}}
   roles:
     - &leaders
       path: spec
@@ -192,6 +310,7 @@
     staged:
       - {path: spec.startupPolicy, values: [LeaderReady]}
       - &exclusive-groups {path: 'metadata.annotations["leaderworkerset.sigs.k8s.io/exclusive-topology"]'}
+      - &placed-groups {path: spec.placementPolicy.type, unlike: None}
   has_complete_templates: true
   name_labels: [leaderworkerset.sigs.k8s.io/name]
   role_labels: [*worker-index]
@@ -216,6 +335,8 @@
   is_queued_by_group: true
   unsupported:
     - *exclusive-groups
+    - *placed-groups
+    - {path: spec.placementPolicy.subGroup.type, unlike: None}
     - path: metadata.annotations["leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology"]
 
 - <<: &ray
@@ -235,6 +356,29 @@
     added_init_containers: [wait-gcs-ready]
   kind: RayCluster
   rules: kuberay.RayCluster
+  keys: &ray-cluster
+    read: [suspend, idleSuspend, managedBy, enableInTreeAutoscaling]
+    harmless:
+      [authOptions, headServiceAnnotations, idleTerminationOptions, networkPolicy, rayVersion, tlsOptions,
+       upgradeStrategy]
+    below:
+      autoscalerOptions:
+        read: [resources]
+        harmless:
+          [args, command, env, envFrom, idleTimeoutSeconds, image, imagePullPolicy, securityContext, upscalingMode,
+           version, volumeMounts]
+      gcsFaultToleranceOptions:
+        read: [backend]
+        harmless: [externalStorageNamespace, redisAddress, redisPassword, redisUsername]
+      historyServerOptions:
+        below:
+          collectorOptions: {read: [resources], harmless: [env, image, imagePullPolicy, securityContext]}
+      headGroupSpec:
+        read: [template]
+        harmless: [enableIngress, headService, ingressOptions, labels, rayStartParams, resources, serviceType]
+      workerGroupSpecs.*:
+        read: [groupName, template, replicas, minReplicas, maxReplicas, numOfHosts, suspend]
+        harmless: [idleTimeoutSeconds, labels, priority, rayStartParams, resources, scaleStrategy]
   roles:
     - &head
       path: spec.headGroupSpec
@@ -254,6 +398,7 @@
         - [ray.io/worker-group-replica-index, "{child}"]
         - [ray.io/worker-group-replica-name, "{name}-{role}-{child}"]
         - [ray.io/replica-host-index, "{pod}"]
+  idle: [path: spec.idleSuspend]
   name_labels: [ray.io/cluster]
   is_service: true
   has_run_conditions: [RayClusterProvisioned]
@@ -261,6 +406,15 @@
 - <<: *ray
   kind: RayJob
   rules: kuberay.RayJob
+  keys:
+    read:
+      [suspend, managedBy, clusterSelector, submissionMode, submitterPodTemplate, activeDeadlineSeconds, backoffLimit,
+       deletionStrategy, shutdownAfterJobFinishes, ttlSecondsAfterFinished]
+    harmless:
+      [entrypoint, entrypointNumCpus, entrypointNumGpus, entrypointResources, jobId, metadata,
+       preRunningDeadlineSeconds, runtimeEnvYAML, submitterConfig]
+    below:
+      rayClusterSpec: *ray-cluster
   roles:
     - &child-head
       <<: *head
@@ -293,6 +447,13 @@
 - <<: *ray
   kind: RayService
   rules: kuberay.RayService
+  keys:
+    read: [suspend, managedBy, upgradeStrategy]
+    harmless:
+      [deploymentUnhealthySecondThreshold, excludeHeadPodFromServeSvc, rayClusterDeletionDelaySeconds, serveConfigV2,
+       serveService, serviceUnhealthySecondThreshold]
+    below:
+      rayClusterConfig: *ray-cluster
   roles:
     - {<<: *child-head, path: spec.rayClusterConfig.headGroupSpec}
     - {<<: *child-workers, path: spec.rayClusterConfig.workerGroupSpecs.*}
@@ -316,6 +477,48 @@
   rules: kserve.InferenceService
   short_names: [isvc]
   runtimes: [ServingRuntime, ClusterServingRuntime]
+  runtime_keys:
+    read: [labels, annotations, disabled, multiModel, protocolVersions, supportedModelFormats, status]
+    harmless: [builtInAdapter, grpcDataEndpoint, grpcEndpoint, httpDataEndpoint, replicas, storageHelper]
+    is_pod_spec: true
+    below:
+      workerSpec: &kserve-worker
+        read: [labels, annotations, pipelineParallelSize, tensorParallelSize]
+        is_pod_spec: true
+  keys:
+    read: [canary]
+    harmless: [tracing]
+    below:
+      predictor: &kserve-component
+        read: [labels, annotations, minReplicas, storageUris]
+        harmless:
+          [autoScaling, batcher, canaryTrafficPercent, containerConcurrency, deploymentStrategy, logger, maxReplicas,
+           name, scaleMetric, scaleMetricType, scaleTarget, storageContainerName, timeout]
+        is_pod_spec: true
+        below:
+          workerSpec: *kserve-worker
+          model: &kserve-model
+            read: [resources, modelFormat, runtime, protocolVersion, storageUri]
+            harmless:
+              [confidential, config, runtimeVersion, storage, type, args, command, env, envFrom, image, imagePullPolicy,
+               lifecycle, livenessProbe, name, ports, readinessProbe, resizePolicy, restartPolicy, restartPolicyRules,
+               securityContext, startupProbe, stdin, stdinOnce, terminationMessagePath, terminationMessagePolicy, tty,
+               volumeDevices, volumeMounts, workingDir]
+          sklearn: *kserve-model
+          xgboost: *kserve-model
+          tensorflow: *kserve-model
+          pytorch: *kserve-model
+          triton: *kserve-model
+          onnx: *kserve-model
+          huggingface: *kserve-model
+          pmml: *kserve-model
+          lightgbm: *kserve-model
+          paddle: *kserve-model
+          art: *kserve-model
+          alibi: *kserve-model
+          aix: *kserve-model
+      transformer: *kserve-component
+      explainer: *kserve-component
   roles:
     - {path: spec.predictor, name: predictor, counts: *replicas}
     - {path: spec.worker, name: worker, counts: *replicas}
@@ -332,6 +535,7 @@
   rolls_each_role: true
   rollout_remedy: Set the component's deploymentStrategy to Recreate. On Knative, delete the old revision.
   unsupported: [{path: 'metadata.annotations["serving.kserve.io/deploymentMode"]', values: [ModelMesh]}]
+  gaps: [{path: spec.canary.*, message: "the pods of its canaries, which run beside the predictor, are not modelled."}]
 
 - # The operator of each such service creates children at once, which then show what it lacks.
   <<: &service
@@ -349,6 +553,30 @@
   runtimes: [LLMInferenceServiceConfig]
   runtime_versions: *llm-versions
   runtime_namespace: kserve
+  keys:
+    read: [replicas, template, worker, labels, annotations, baseRefs]
+    harmless: [rolloutStrategy, runtime, tracing, trustRemoteCode]
+    below:
+      model: {read: [uri, lora], harmless: [confidential, criticality, name]}
+      storageInitializer: {read: [enabled]}
+      parallelism: &parallelism {read: [data, dataLocal, pipeline], harmless: [dataRPCPort, expert, tensor]}
+      scaling: &llm-scaling {read: [minReplicas], harmless: [keda, maxReplicas, wva]}
+      kvCacheOffloading: &kv-cache {read: [secondary], harmless: [cpu, evictionPolicy]}
+      prefill:
+        read: [replicas, template, worker, labels, annotations]
+        harmless: [rolloutStrategy]
+        below:
+          parallelism: *parallelism
+          scaling: *llm-scaling
+          kvCacheOffloading: *kv-cache
+      router:
+        harmless: [gateway, ingress, route]
+        below:
+          scheduler:
+            read: [replicas, template, pool, config]
+            harmless: [annotations, labels]
+            below:
+              tokenizer: {read: [template]}
   roles:
     - &llm-single
       path: spec
@@ -415,6 +643,24 @@
   source: NIM Operator 3.1.4
   rules: nim.Nim
   runtimes: [NIMCache]
+  keys: &nim-service
+    read:
+      [replicas, image, labels, annotations, affinity, nodeSelector, tolerations, schedulerName, priorityClassName,
+       runtimeClassName, inferencePlatform, scale, expose]
+    harmless:
+      [args, authSecret, command, env, groupID, livenessProbe, metrics, podAffinity, proxy, readinessProbe,
+       startupProbe, userID]
+    below:
+      resources: {read: [requests, limits], harmless: [claims]}
+      storage: {read: [nimCache, pvc, emptyDir, hostPath], harmless: [readOnly, sharedMemorySizeLimit]}
+      draResources.*: {read: [resourceClaimName, resourceClaimTemplateName, claimCreationSpec], harmless: [requests]}
+      multiNode:
+        read: [computeDomain]
+        harmless: [backendType, mpi, ray]
+        below:
+          parallelism: {read: [pipeline], harmless: [tensor]}
+      initContainers.*: &nim-container {harmless: [args, command, env, image, name, workingDir]}
+      sidecarContainers.*: *nim-container
   roles:
     # The rules set `replicas` and `store`.
     - &nim-server
@@ -480,6 +726,7 @@
 
 - <<: *nim
   kind: NIMPipeline
+  keys: {below: {services.*: {read: [name, enabled], harmless: [dependencies], below: {spec: *nim-service}}}}
   roles:
     - {<<: *nim-server, path: spec.services.*, name_path: name}
     - {<<: *nim-router, path: spec.services.*, name_path: name}
@@ -497,6 +744,22 @@
   kind: StormService
   versions: [v1alpha1]
   source: AIBrix 0.8.0
+  keys:
+    read: [replicas, mode]
+    harmless:
+      [disruptionTolerance, paused, progressDeadlineSeconds, revisionHistoryLimit, selector, stateful, updateStrategy]
+    below:
+      template:
+        harmless: [metadata]
+        below:
+          spec:
+            read: [schedulingStrategy]
+            harmless: [updateStrategy]
+            below:
+              topologyPolicy: {read: [mode], harmless: [key, scope]}
+              roles.*:
+                read: [name, replicas, podGroupSize, template, schedulingStrategy]
+                harmless: [disruptionTolerance, drain, stateful, updateStrategy, upgradeOrder]
   roles:
     - path: spec.template.spec.roles.*
       name_path: name
@@ -532,6 +795,11 @@
   versions: [v1alpha1]
   source: AIBrix 0.8.0
   rules: kuberay.RayClusterFleet
+  keys:
+    read: [replicas, paused, strategy]
+    harmless: [minReadySeconds, progressDeadlineSeconds, revisionHistoryLimit, selector]
+    below:
+      template: {read: [metadata], below: {spec: *ray-cluster}}
   roles:
     - {<<: *child-head, path: spec.template.spec.headGroupSpec, counts: [path: $.spec.replicas]}
     - <<: *child-workers
@@ -557,6 +825,20 @@
   kind: VLLMRuntime
   versions: [v1alpha1]
   source: vLLM Production Stack 0.1.14
+  keys:
+    harmless: [autoscalingConfig, lmCacheConfig, model, vllmConfig]
+    below:
+      storageConfig: {read: [enabled, storageClassName, accessMode, size], harmless: [mountPath, volumeName]}
+      deploymentConfig:
+        read: [replicas, podAnnotations, runtimeClass, toleration, nodeSelectorTerms]
+        harmless: [deploymentStrategy, image, shmSize]
+        below:
+          resources: &stack-resources {read: [cpu, memory, gpu, gpuType]}
+          sidecarConfig:
+            read: [enabled]
+            harmless: [args, command, env, image, mountPath, name]
+            below:
+              resources: *stack-resources
   roles:
     - path: spec.deploymentConfig
       name_path: $.metadata.name
@@ -604,6 +886,17 @@
   group: disaggregatedset.x-k8s.io
   kind: DisaggregatedSet
   source: LeaderWorkerSet 1.1.0
+  keys:
+    read: [slices]
+    harmless: [rolloutStrategy, scalingPolicy]
+    below:
+      placementPolicy: *exclusive-placement
+      roles.*:
+        read: [name, metadata]
+        harmless: [scaling]
+        below:
+          spec: *leader-worker-set
+          subRoles.*: {read: [replicas], harmless: [maxSurge, maxUnavailable, name, scaling]}
   roles:
     - &set-leaders
       path: spec.roles.*
@@ -630,7 +923,9 @@
       when: [{path: roles.*.spec.replicas, unlike: "0"}, {path: roles.*.spec.replicas, unlike: "[1-9].*"}]
       message: only some roles have 0 replicas; scale all of them to 0, or none
   unsupported:
-    - {path: spec.placementPolicy.type, values: [ExclusiveSlice, ExclusiveTopology]}
+    - *placed-groups
+    - {path: spec.roles.*.spec.placementPolicy.type, unlike: None}
+    - {path: spec.roles.*.spec.placementPolicy.subGroup.type, unlike: None}
     - path: spec.roles.*.metadata.annotations["leaderworkerset.sigs.k8s.io/exclusive-topology"]
     - path: spec.roles.*.metadata.annotations["leaderworkerset.sigs.k8s.io/subgroup-exclusive-topology"]
 
@@ -641,6 +936,31 @@
   source: Grove 0.2.2-beta1
   rules: grove.PodCliqueSet
   short_names: [pcs]
+  keys:
+    read: [replicas]
+    harmless: [updateStrategy]
+    below:
+      template:
+        read: [resourceSharing]
+        harmless:
+          [cliqueStartupType, headlessServiceConfig, priorityClassName, resourceClaimTemplates, terminationDelay]
+        below:
+          topologyConstraint: &grove-topology
+            read: [packDomain]
+            harmless: [topologyName]
+            below:
+              pack: {read: [required], harmless: [preferred]}
+          podCliqueScalingGroups.*:
+            read: [replicas, minAvailable, cliqueNames, scaleConfig, annotations, resourceSharing]
+            harmless: [name, rollingUpdate]
+            below:
+              topologyConstraint: *grove-topology
+          cliques.*:
+            read: [name, labels, annotations, resourceSharing]
+            harmless: [rollingUpdate]
+            below:
+              topologyConstraint: *grove-topology
+              spec: {read: [replicas, minAvailable, podSpec, autoScalingConfig], harmless: [roleName, startsAfter]}
   roles:
     - path: spec.template.cliques.*
       name_path: name
@@ -676,6 +996,37 @@
   versions: [v1beta1, v1alpha1]
   source: Dynamo 1.8.0
   short_names: [dgd]
+  keys:
+    read: [labels, annotations, pvcs, topologyConstraint, providerOverride]
+    harmless: [backendFramework, env, envs, priorityClassName, restart]
+    below:
+      experimental: {harmless: [kvTransferPolicy]}
+      components.*:
+        read:
+          [name, type, podTemplate, compilationCache, replicas, runtimeVersionOverride, lpx, topologyConstraint,
+           providerOverride]
+        harmless:
+          [eppConfig, frontendSidecar, globalDynamoNamespace, minAvailable, modelRef, scalingAdapter, sharedMemorySize]
+        below:
+          multinode: &multinode {read: [nodeCount]}
+          roles.*: &dynamo-role {read: [name, podTemplate], harmless: [replicas]}
+          experimental: {read: [gpuMemoryService, checkpoint], harmless: [failover, grove]}
+      services.*:
+        read:
+          [componentType, subComponentType, labels, annotations, extraPodMetadata, extraPodSpec, volumeMounts,
+           gpuMemoryService, checkpoint, replicas, runtimeVersionOverride, lpx, topologyConstraint, providerOverride]
+        harmless:
+          [autoscaling, dynamoNamespace, envFromSecret, envs, eppConfig, failover, frontendSidecar,
+           globalDynamoNamespace, ingress, livenessProbe, minAvailable, modelRef, readinessProbe, scalingAdapter,
+           serviceName, sharedMemory]
+        below:
+          multinode: *multinode
+          roles.*: *dynamo-role
+          resources:
+            harmless: [claims]
+            below:
+              requests: &dynamo-amounts {read: [cpu, memory, gpu, gpuType, custom]}
+              limits: *dynamo-amounts
   # A replica of a component has a first pod, and workers if it spans nodes. v1beta1 has a list of
   # `components`, and v1alpha1 a map of `services`.
   roles:
@@ -817,6 +1168,122 @@
       when: [{path: image, values: [null]}]
       message: it has no image; set one
 
+- <<: *service
+  group: workloads.x-k8s.io
+  kind: RoleBasedGroup
+  versions: [v1alpha2, v1alpha1]
+  source: RBG 0.9.0
+  short_names: [rbg]
+  keys:
+    read: [podGroupPolicy]
+    harmless: [coordination]
+    below:
+      roleTemplates.*: {read: [name, template]}
+      roles.*:
+        read:
+          [name, replicas, labels, annotations, template, templatePatch, engineRuntimes, customComponentsPattern,
+           components]
+        harmless:
+          [dependencies, minReadySeconds, podManagementPolicy, restartPolicy, rolloutStrategy, scalingAdapter,
+           servicePorts, workload]
+        below:
+          templateRef: &template-ref {read: [name, patch]}
+          standalonePattern: {read: [template], below: {templateRef: *template-ref}}
+          leaderWorkerPattern:
+            read: [size, template, leaderTemplatePatch, workerTemplatePatch]
+            harmless: [restartPolicy, restartPolicyConfig, sharedServiceSelection]
+            below:
+              templateRef: *template-ref
+          leaderWorkerSet: {read: [size, patchLeaderTemplate, patchWorkerTemplate]}
+  # v1alpha2 has a role's template in one of its patterns, and v1alpha1 in the role itself.
+  roles:
+    - &group-leaders
+      path: spec.roles.*
+      name_path: name
+      pod:
+        $merge:
+          - &group-template
+            $merge:
+              - metadata: {$copy: [labels, annotations]}
+              - &role-template {$named: templateRef.name, in: $.spec.roleTemplates, take: template}
+              - {<<: *role-template, $named: standalonePattern.templateRef.name}
+              - {<<: *role-template, $named: leaderWorkerPattern.templateRef.name}
+              - $(templatePatch|$(standalonePattern.templateRef.patch|$(leaderWorkerPattern.templateRef.patch)))
+              - $(template|$(standalonePattern.template|$(leaderWorkerPattern.template)))
+          - $(leaderWorkerPattern.leaderTemplatePatch|$(leaderWorkerSet.patchLeaderTemplate))
+          # One pod of unknown size stands for components.
+          - {$if: customComponentsPattern, then: &component-pod {spec: {containers: [name: component]}}}
+          - {$if: components, then: *component-pod}
+      counts: *replicas
+    - <<: *group-leaders
+      suffix: -worker
+      only_if: {path: leaderWorkerPattern}
+      pod: {$merge: [*group-template, $(leaderWorkerPattern.workerTemplatePatch)]}
+      counts: [path: replicas, {path: leaderWorkerPattern.size, minus: 1}]
+    - <<: *group-leaders
+      suffix: -worker
+      only_if: {path: leaderWorkerSet}
+      pod: {$merge: [*group-template, $(leaderWorkerSet.patchWorkerTemplate)]}
+      counts: [path: replicas, {path: leaderWorkerSet.size, minus: 1}]
+  name_labels: [rbg.workloads.x-k8s.io/group-name]
+  role_labels: [rbg.workloads.x-k8s.io/role-name]
+  rank_labels: [rbg.workloads.x-k8s.io/component-index, *worker-index]
+  other_labels: [rbg.workloads., rolebasedgroup.workloads., leaderworkerset.]
+  pod_owners: [RoleInstanceSet, RoleInstance]
+  operator: rbgs-controller
+  ready_condition: Ready
+  unsupported:
+    - path: metadata.annotations["rbg.workloads.x-k8s.io/group-exclusive-topology"]
+    - path: metadata.annotations["rolebasedgroup.workloads.x-k8s.io/exclusive-topology"]
+    # The operator then gives the pods a PodGroup, whose queue may hold them back.
+    - path: metadata.annotations["rbg.workloads.x-k8s.io/group-gang-scheduling"]
+    - path: spec.podGroupPolicy
+  gaps:
+    - {path: spec.roles.*.engineRuntimes.*, message: the containers that this runtime adds are not modelled.}
+    - {path: spec.roles.*.customComponentsPattern, message: &components the pods of its components are not modelled.}
+    - {path: spec.roles.*.components.*, message: *components}
+
+- <<: *service
+  group: workload.serving.volcano.sh
+  kind: ModelServing
+  versions: [v1alpha1]
+  source: Kthena 1.1.0
+  keys:
+    read: [replicas, schedulerName, plugins]
+    harmless: [recoveryPolicy, revisionHistoryLimit, rolloutStrategy]
+    below:
+      template:
+        harmless: [gangPolicy, restartGracePeriodSeconds]
+        below:
+          networkTopology: {below: {groupPolicy: *volcano-topology, rolePolicy: *volcano-topology}}
+          roles.*:
+            read: [name, replicas, workerReplicas, entryTemplate, workerTemplate]
+            harmless: [maxSurge, maxUnavailable, partition]
+  roles:
+    - path: spec.template.roles.*
+      name_path: name
+      pod: {$merge: [$(entryTemplate), &serving-scheduler {spec: {schedulerName: $($.spec.schedulerName|volcano)}}]}
+      counts: [path: $.spec.replicas, path: replicas]
+    - path: spec.template.roles.*
+      name_path: name
+      suffix: -worker
+      only_if: {path: workerTemplate}
+      pod: {$merge: [$(workerTemplate), *serving-scheduler]}
+      counts: [path: $.spec.replicas, path: replicas, {path: workerReplicas, default: 0}]
+  name_labels: [modelserving.volcano.sh/name]
+  role_labels: [modelserving.volcano.sh/role]
+  leader_label: [modelserving.volcano.sh/entry, "true"]
+  other_labels: [modelserving.volcano.sh/]
+  owns_indirectly: false
+  operator: kthena-controller
+  is_scalable: true
+  ready_condition: Available
+  unsupported:
+    - {path: spec.template.networkTopology.groupPolicy.mode, values: [null, hard]}
+    - {path: spec.template.networkTopology.rolePolicy.mode, values: [null, hard]}
+    # Other plugins may change the pods in any way.
+    - {path: spec.plugins.*.name, unlike: headless-service|lws-standard-labels}
+
 - group: sparkoperator.k8s.io
   kind: SparkApplication
   versions: [v1beta2]
@@ -824,6 +1291,28 @@
   rules: spark.SparkApplication
   listing: report
   short_names: [sparkapp]
+  keys:
+    read: [type, mode, suspend, managedBy, batchScheduler, nodeSelector, volumes, sparkConf, memoryOverheadFactor]
+    harmless:
+      [arguments, batchSchedulerOptions, deps, driverIngressOptions, driverPodDisruptionBudget, failureRetries,
+       hadoopConf, hadoopConfigMap, image, imagePullPolicy, imagePullSecrets, mainApplicationFile, mainClass,
+       monitoring, proxyUser, pythonVersion, restartPolicy, retryInterval, sparkConfigMap, sparkUIOptions, sparkVersion,
+       timeToLiveSeconds]
+    below:
+      dynamicAllocation:
+        read: [enabled, initialExecutors, minExecutors]
+        harmless: [maxExecutors, shuffleTrackingEnabled, shuffleTrackingTimeout]
+      driver: &spark-role
+        read:
+          [instances, template, labels, annotations, cores, coreRequest, coreLimit, memory, memoryLimit, memoryOverhead,
+           nodeSelector, affinity, tolerations, schedulerName, priorityClassName, initContainers, sidecars,
+           volumeMounts, hostNetwork]
+        harmless:
+          [configMaps, deleteOnTermination, dnsConfig, env, envFrom, envSecretKeyRefs, envVars, hostAliases, image,
+           javaOptions, kubernetesMaster, lifecycle, podName, podSecurityContext, ports, secrets, securityContext,
+           serviceAccount, serviceAnnotations, serviceLabels, shareProcessNamespace, terminationGracePeriodSeconds]
+        below: {gpu: {read: [name, quantity]}}
+      executor: *spark-role
   has_free_templates: true
   roles:
     # The rules set `container`, `selector` and `instances`.
@@ -853,7 +1342,12 @@
     succeeded: [COMPLETED]
     failed: [FAILED]
     time_path: status.terminationTime
-  unsupported: [path: spec.batchScheduler, {path: spec.mode, values: [client]}]
+  unsupported:
+    - path: spec.batchScheduler
+    - {path: spec.mode, values: [client]}
+    # Spark's own ports then keep two such pods off one node.
+    - path: spec.driver.hostNetwork
+    - path: spec.executor.hostNetwork
 
 - <<: &replicated
     listing: never
@@ -865,23 +1359,38 @@
   kind: Rollout
   versions: [v1alpha1]
   source: Argo Rollouts 1.11.0
+  keys:
+    read: [replicas, template]
+    harmless:
+      [analysis, minReadySeconds, paused, progressDeadlineAbort, progressDeadlineSeconds, restartAt,
+       revisionHistoryLimit, rollbackWindow, selector, strategy]
 
 - <<: *replicated
   group: apps.kruise.io
   kind: CloneSet
   versions: [v1beta1, v1alpha1]
   source: OpenKruise 1.9.3
+  keys:
+    read: [replicas, template, volumeClaimTemplates]
+    harmless:
+      [lifecycle, minReadySeconds, progressDeadlineSeconds, revisionHistoryLimit, scaleStrategy, selector,
+       updateStrategy]
+  roles: [{path: spec, name: "", counts: *replicas, claims: $(volumeClaimTemplates), claim_suffix: "{name}-{child}"}]
   has_free_templates: true
 
 - <<: *replicated
   group: apps.openshift.io
   kind: DeploymentConfig
   source: OpenShift's API v1
+  keys:
+    read: [replicas, template]
+    harmless: [minReadySeconds, paused, revisionHistoryLimit, selector, strategy, test, triggers]
 
 - <<: *replicated
   group: kubeflow.org
   kind: Notebook
   source: Kubeflow Notebooks 2.0.0
+  keys: {read: [template]}
   idle: [path: 'metadata.annotations["kubeflow-resource-stopped"]']
 
 - <<: *replicated
@@ -889,5 +1398,9 @@
   kind: Sandbox
   versions: [v1beta1, v1alpha1]
   source: Agent Sandbox 1.0.15
-  roles: [{path: spec, name: "", pod: $(podTemplate), counts: *replicas}]
+  keys:
+    read: [replicas, podTemplate, volumeClaimTemplates, operatingMode]
+    harmless: [failedPodPolicy, persistentVolumeClaimRetentionPolicy, service, shutdownPolicy, shutdownTime]
+  roles:
+    - {path: spec, name: "", pod: $(podTemplate), counts: *replicas, claims: $(volumeClaimTemplates), claim_suffix: "{name}"}
   idle: [{path: spec.operatingMode, values: [Suspended]}]

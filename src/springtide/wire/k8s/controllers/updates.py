@@ -243,6 +243,9 @@ class CustomUpdate:
             rejections.setdefault(label, f"{NOT_STARTED}: {reason}")
             return state
         caveats += self.doubts or self._changed_roles(state)
+        # Even if all its known pods exist, a change of what is not modelled may add or move some.
+        if not is_within(self.new["spec"].value, self.old["spec"].value, {"replicas"}, _REDACTED):
+            caveats += state.caveats
         is_autoscaled = row.has_autoscaled_child(self.old)
         if is_autoscaled and len(state.roles) == len(self.roles_of(self.key)):
             # The workers that the autoscaler has removed from the child do not come back.

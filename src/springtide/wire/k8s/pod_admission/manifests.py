@@ -51,7 +51,10 @@ def admit_manifests(
         outcome, ephemeral = outcomes[template]
         labels = submitted_labels(manifest) if rejections else ()
         if label := next(filter(rejections.__contains__, labels), ""):
-            outcome = replace(outcome, denial=rejections[label], unchecked="")
+            if doubt := admission.doubt_about(label):
+                outcome = replace(outcome, unchecked=doubt)
+            else:
+                outcome = replace(outcome, denial=rejections[label], unchecked="")
             unreported.pop(label, None)
         pod = replace(
             manifest,
@@ -76,7 +79,7 @@ def admit_manifests(
         pods.append(replace(pod, spec=specs.setdefault(pod.spec, pod.spec)))
     for label, text in unreported.items():
         start = "new pods" if text.startswith(NOT_STARTED) else "it cannot be applied:"
-        problems[label, f"{start} {text}."] = None
+        problems[label, admission.doubt_about(label) or f"{start} {text}."] = None
     accepted = {admission.templates[pod.key] for pod in pods if pod.key not in denials}
     offline = [outcomes[item][0] for item in accepted if item not in dry_runs]
     has_operator = any(item.is_custom and not item.is_stored for item in accepted)

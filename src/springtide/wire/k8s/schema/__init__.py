@@ -1,4 +1,6 @@
-"""The Kubernetes object fields in use, as msgspec structs; other fields are ignored.
+"""The Kubernetes object fields in use, as msgspec structs.
+
+Other fields are ignored, except in the `Closed` structs, which list all that Kubernetes has.
 
 Fragments that many objects share (resources, tolerations, affinity) stay `Raw` and are converted
 once by `decode_cache`. The structs cannot form cycles and use `gc=False`; with half a million
@@ -19,7 +21,9 @@ from springtide.wire.k8s.schema.affinity import (
 from springtide.wire.k8s.schema.classes import PriorityClass, RuntimeClass
 from springtide.wire.k8s.schema.meta import (
     ABSENT,
+    UNREAD,
     ApiStruct,
+    Closed,
     Condition,
     Metadata,
     OwnerReference,
@@ -36,6 +40,7 @@ from springtide.wire.k8s.schema.pods import (
     PodSpec,
     PodStatus,
     ResourceRequirements,
+    Toleration,
     Volume,
 )
 from springtide.wire.k8s.schema.workloads import (
@@ -53,8 +58,10 @@ from springtide.wire.k8s.schema.workloads import (
 
 __all__ = [
     "ABSENT",
+    "UNREAD",
     "Affinity",
     "ApiStruct",
+    "Closed",
     "Condition",
     "Container",
     "ContainerClaims",
@@ -90,6 +97,7 @@ __all__ = [
     "RuntimeClass",
     "Service",
     "StatefulSet",
+    "Toleration",
     "TopologySpreadConstraint",
     "Volume",
     "WeightedPodAffinityTerm",

@@ -3,7 +3,7 @@
 from msgspec import field
 
 from springtide.base.selectors import NodeSelectorRequirement
-from springtide.wire.k8s.schema.meta import ApiStruct
+from springtide.wire.k8s.schema.meta import ApiStruct, Closed
 
 
 class LabelRequirement(ApiStruct, frozen=True):
@@ -17,7 +17,7 @@ class LabelSelector(ApiStruct, frozen=True):
     match_expressions: tuple[LabelRequirement, ...] = ()
 
 
-class PodAffinityTerm(ApiStruct, frozen=True):
+class PodAffinityTerm(Closed, frozen=True):
     topology_key: str = ""
     label_selector: LabelSelector | None = None
     namespaces: tuple[str, ...] = ()
@@ -31,19 +31,19 @@ class WeightedPodAffinityTerm(ApiStruct, frozen=True):
     pod_affinity_term: PodAffinityTerm = PodAffinityTerm()
 
 
-class PodAffinity(ApiStruct, frozen=True):
+class PodAffinity(Closed, frozen=True):
     """Pod affinity or anti-affinity."""
 
     required_during_scheduling_ignored_during_execution: tuple[PodAffinityTerm, ...] = ()
     preferred_during_scheduling_ignored_during_execution: tuple[WeightedPodAffinityTerm, ...] = ()
 
 
-class NodeTerm(ApiStruct, frozen=True):
+class NodeTerm(Closed, frozen=True):
     match_expressions: tuple[NodeSelectorRequirement, ...] = ()
     match_fields: tuple[NodeSelectorRequirement, ...] = ()
 
 
-class RequiredNodeAffinity(ApiStruct, frozen=True):
+class RequiredNodeAffinity(Closed, frozen=True):
     node_selector_terms: tuple[NodeTerm, ...] = ()
 
 
@@ -52,18 +52,18 @@ class PreferredNodeTerm(ApiStruct, frozen=True):
     preference: NodeTerm = NodeTerm()
 
 
-class NodeAffinity(ApiStruct, frozen=True):
+class NodeAffinity(Closed, frozen=True):
     required_during_scheduling_ignored_during_execution: RequiredNodeAffinity | None = None
     preferred_during_scheduling_ignored_during_execution: tuple[PreferredNodeTerm, ...] = ()
 
 
-class Affinity(ApiStruct, frozen=True):
+class Affinity(Closed, frozen=True):
     node_affinity: NodeAffinity = NodeAffinity()
     pod_affinity: PodAffinity = PodAffinity()
     pod_anti_affinity: PodAffinity = PodAffinity()
 
 
-class TopologySpreadConstraint(ApiStruct, frozen=True):
+class TopologySpreadConstraint(Closed, frozen=True):
     max_skew: int = 0
     topology_key: str = ""
     when_unsatisfiable: str = ""

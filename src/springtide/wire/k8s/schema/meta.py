@@ -5,6 +5,8 @@ from typing import TypeAlias
 from msgspec import Raw, Struct, field
 
 ABSENT = Raw()
+UNREAD = Raw()
+"""The default of a field that a closed struct has only because it cannot change an answer."""
 
 
 Quantities: TypeAlias = dict[str, str | int | float]
@@ -12,6 +14,10 @@ Quantities: TypeAlias = dict[str, str | int | float]
 
 class ApiStruct(Struct, frozen=True, rename="camel", gc=False):
     """The base class of decoded API structures."""
+
+
+class Closed(ApiStruct, frozen=True, forbid_unknown_fields=True):
+    """A level that decides pods or their placement. `decode_typed` sets its unknown fields aside."""
 
 
 class OwnerReference(ApiStruct, frozen=True):

@@ -1,10 +1,12 @@
 """Pod fields, including the volumes that affect scheduling."""
 
-from msgspec import Raw
+from msgspec import Raw, field
 
 from springtide.wire.k8s.schema.meta import (
     ABSENT,
+    UNREAD,
     ApiStruct,
+    Closed,
     Condition,
     Metadata,
     Present,
@@ -50,7 +52,7 @@ class EmptyDir(ApiStruct, frozen=True):
     medium: str = ""
 
 
-class Volume(ApiStruct, frozen=True):
+class Volume(Closed, frozen=True):
     """The volume sources that affect filtering, scoring or scale-down."""
 
     name: str = ""
@@ -64,6 +66,26 @@ class Volume(ApiStruct, frozen=True):
     image: ImageVolume | None = None
     host_path: Present | None = None
     empty_dir: EmptyDir | None = None
+    projected: Raw = UNREAD
+    config_map: Raw = UNREAD
+    secret: Raw = UNREAD
+    downward_api: Raw = field(default=UNREAD, name="downwardAPI")
+    csi: Raw = UNREAD
+    nfs: Raw = UNREAD
+    azure_file: Raw = UNREAD
+    cephfs: Raw = UNREAD
+    cinder: Raw = UNREAD
+    fc: Raw = UNREAD
+    flex_volume: Raw = UNREAD
+    flocker: Raw = UNREAD
+    git_repo: Raw = UNREAD
+    glusterfs: Raw = UNREAD
+    photon_persistent_disk: Raw = UNREAD
+    portworx_volume: Raw = UNREAD
+    quobyte: Raw = UNREAD
+    scale_io: Raw = field(default=UNREAD, name="scaleIO")
+    storageos: Raw = UNREAD
+    vsphere_volume: Raw = UNREAD
 
     @property
     def affects_filtering(self) -> bool:
@@ -79,12 +101,20 @@ class Volume(ApiStruct, frozen=True):
         )
 
 
-class ContainerPort(ApiStruct, frozen=True, rename={"container_port": "containerPort", "host_port": "hostPort",
-                                  "host_ip": "hostIP"}):  # fmt: skip
+class ContainerPort(Closed, frozen=True):
     container_port: int = 0
     host_port: int = 0
-    host_ip: str = ""
+    host_ip: str = field(default="", name="hostIP")
     protocol: str = ""
+    name: Raw = UNREAD
+
+
+class Toleration(Closed, frozen=True):
+    key: str = ""
+    operator: str = ""
+    value: str = ""
+    effect: str = ""
+    toleration_seconds: Raw = UNREAD
 
 
 class ResourceRequirements(ApiStruct, frozen=True):
@@ -92,14 +122,17 @@ class ResourceRequirements(ApiStruct, frozen=True):
     limits: Quantities | None = None
 
 
-class ContainerClaim(ApiStruct, frozen=True):
+class ContainerClaim(Closed, frozen=True):
     name: str = ""
+    request: Raw = UNREAD
 
 
-class ContainerClaims(ApiStruct, frozen=True):
-    """The part of a container's `resources` that is read only if its pod has claims."""
+class ContainerClaims(Closed, frozen=True):
+    """The rest of `resources`, whose amounts are converted as `ResourceRequirements`."""
 
     claims: tuple[ContainerClaim, ...] = ()
+    requests: Raw = ABSENT
+    limits: Raw = ABSENT
 
 
 class RestartRule(ApiStruct, frozen=True):
@@ -112,7 +145,7 @@ class Probe(ApiStruct, frozen=True):
     failure_threshold: int = 3
 
 
-class Container(ApiStruct, frozen=True):
+class Container(Closed, frozen=True):
     name: str = ""
     image: str = ""
     resources: Raw = ABSENT
@@ -124,19 +157,33 @@ class Container(ApiStruct, frozen=True):
     startup_probe: Raw = ABSENT
     restart_policy: str = ""
     restart_policy_rules: tuple[RestartRule, ...] = ()
+    env_from: Raw = UNREAD
+    image_pull_policy: Raw = UNREAD
+    lifecycle: Raw = UNREAD
+    liveness_probe: Raw = UNREAD
+    readiness_probe: Raw = UNREAD
+    resize_policy: Raw = UNREAD
+    stdin: Raw = UNREAD
+    stdin_once: Raw = UNREAD
+    termination_message_path: Raw = UNREAD
+    termination_message_policy: Raw = UNREAD
+    tty: Raw = UNREAD
+    volume_devices: Raw = UNREAD
+    volume_mounts: Raw = UNREAD
+    working_dir: Raw = UNREAD
 
 
-class SchedulingGate(ApiStruct, frozen=True):
+class SchedulingGate(Closed, frozen=True):
     name: str = ""
 
 
-class PodClaim(ApiStruct, frozen=True):
+class PodClaim(Closed, frozen=True):
     name: str = ""
     resource_claim_name: str | None = None
     resource_claim_template_name: str | None = None
 
 
-class WorkloadRef(ApiStruct, frozen=True):
+class WorkloadRef(Closed, frozen=True):
     """The group of a workload that a pod belongs to (Kubernetes 1.35)."""
 
     name: str = ""
@@ -144,13 +191,13 @@ class WorkloadRef(ApiStruct, frozen=True):
     pod_group_replica_key: str = ""
 
 
-class SchedulingGroup(ApiStruct, frozen=True):
+class SchedulingGroup(Closed, frozen=True):
     """The pod group that a pod belongs to (Kubernetes 1.36 and later)."""
 
     pod_group_name: str = ""
 
 
-class PodSpec(ApiStruct, frozen=True):
+class PodSpec(Closed, frozen=True):
     containers: tuple[Container, ...] = ()
     init_containers: tuple[Container, ...] = ()
     node_name: str = ""
@@ -174,6 +221,28 @@ class PodSpec(ApiStruct, frozen=True):
     scheduling_group: SchedulingGroup | None = None
     active_deadline_seconds: int | None = None
     termination_grace_period_seconds: int | None = None
+    unknown_fields: tuple[str, ...] = ()
+    automount_service_account_token: Raw = UNREAD
+    dns_config: Raw = UNREAD
+    dns_policy: Raw = UNREAD
+    enable_service_links: Raw = UNREAD
+    ephemeral_containers: Raw = UNREAD
+    eviction_responders: Raw = UNREAD
+    host_aliases: Raw = UNREAD
+    host_ipc: Raw = field(default=UNREAD, name="hostIPC")
+    host_pid: Raw = field(default=UNREAD, name="hostPID")
+    hostname: Raw = UNREAD
+    hostname_override: Raw = UNREAD
+    image_pull_secrets: Raw = UNREAD
+    os: Raw = UNREAD
+    readiness_gates: Raw = UNREAD
+    restart_policy: Raw = UNREAD
+    security_context: Raw = UNREAD
+    service_account: Raw = UNREAD
+    service_account_name: Raw = UNREAD
+    set_hostname_as_fqdn: Raw = field(default=UNREAD, name="setHostnameAsFQDN")
+    share_process_namespace: Raw = UNREAD
+    subdomain: Raw = UNREAD
 
 
 class Terminated(ApiStruct, frozen=True):

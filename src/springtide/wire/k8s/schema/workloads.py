@@ -5,7 +5,7 @@ from typing import TypeAlias
 from msgspec import Raw, field
 
 from springtide.wire.k8s.schema.affinity import LabelSelector
-from springtide.wire.k8s.schema.meta import ABSENT, ApiStruct, Condition, Metadata
+from springtide.wire.k8s.schema.meta import ABSENT, UNREAD, ApiStruct, Closed, Condition, Metadata
 from springtide.wire.k8s.schema.pods import PodSpec
 
 
@@ -14,12 +14,16 @@ class PodTemplate(ApiStruct, frozen=True):
     spec: PodSpec = PodSpec()
 
 
-class ReplicaSpec(ApiStruct, frozen=True):
+class ReplicaSpec(Closed, frozen=True):
     replicas: int = 1
     selector: LabelSelector | None = None
     template: PodTemplate = PodTemplate()
     min_ready_seconds: int | None = None
     paused: bool | None = None
+    unknown_fields: tuple[str, ...] = ()
+    progress_deadline_seconds: Raw = UNREAD
+    revision_history_limit: Raw = UNREAD
+    strategy: Raw = ABSENT
 
 
 class ReplicaStatus(ApiStruct, frozen=True):
@@ -63,6 +67,8 @@ class StatefulSetSpec(ReplicaSpec, frozen=True):
     ordinals: Ordinals = Ordinals()
     pod_management_policy: str = ""
     update_strategy: UpdateStrategy | None = None
+    persistent_volume_claim_retention_policy: Raw = UNREAD
+    service_name: Raw = UNREAD
 
 
 class StatefulSet(ApiStruct, frozen=True, tag="StatefulSet", tag_field="kind"):
@@ -76,9 +82,11 @@ class SelectorSpec(ApiStruct, frozen=True):
     selector: dict[str, str] = field(default_factory=dict)
 
 
-class ReplicationControllerSpec(SelectorSpec, frozen=True):
+class ReplicationControllerSpec(SelectorSpec, frozen=True, forbid_unknown_fields=True):
     replicas: int = 1
     template: PodTemplate = PodTemplate()
+    unknown_fields: tuple[str, ...] = ()
+    min_ready_seconds: Raw = UNREAD
 
 
 class ReplicationController(ApiStruct, frozen=True, tag="ReplicationController", tag_field="kind"):
@@ -94,7 +102,7 @@ class Service(ApiStruct, frozen=True, tag="Service", tag_field="kind"):
     spec: SelectorSpec = SelectorSpec()
 
 
-class JobSpec(ApiStruct, frozen=True):
+class JobSpec(Closed, frozen=True):
     parallelism: int = 1
     completions: int | None = None
     suspend: bool = False
@@ -107,6 +115,12 @@ class JobSpec(ApiStruct, frozen=True):
     completion_mode: str = ""
     managed_by: str | None = None
     active_deadline_seconds: int | None = None
+    unknown_fields: tuple[str, ...] = ()
+    manual_selector: Raw = UNREAD
+    max_failed_indexes: Raw = UNREAD
+    selector: Raw = UNREAD
+    success_policy: Raw = UNREAD
+    ttl_seconds_after_finished: Raw = UNREAD
 
 
 class JobStatus(ApiStruct, frozen=True):

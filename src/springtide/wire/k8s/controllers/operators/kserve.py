@@ -68,7 +68,10 @@ class InferenceService(WorkloadKind, frozen=True):
         for name, spec in specs.items():
             metadata = {key: spec[key].mapping() for key in ("labels", "annotations")}
             component = root["spec"]["predictor" if name == "worker" else name]
-            pod = spec.mapping()
+            # The other keys are those of a pod spec.
+            pod = self.runtime_keys.others(spec)
+            pod = self.keys.below["predictor"].others(Field(pod))
+            pod = self.runtime_keys.below["workerSpec"].others(Field(pod))
             if claims := _model_claims(component):
                 pod = pod | {
                     "volumes": [*(field.value for field in spec.select("volumes.*")), *claims]
@@ -76,7 +79,8 @@ class InferenceService(WorkloadKind, frozen=True):
             inherited = {key: root["metadata"][key].value for key in metadata}
             template = {"metadata": merge(inherited, metadata), "spec": pod}
             components[name] = {"replicas": counts[name], "template": template}
-        return Field({"metadata": root["metadata"].value, "spec": components})
+        resolved = components | {"canary": root["spec.canary"].value}
+        return Field({"metadata": root["metadata"].value, "spec": resolved})
 
     def role_of(self, labels: Mapping[str, str]) -> str:
         # Multi-node workers carry the predictor's component label.
@@ -158,12 +162,14 @@ def claim_volumes(uris: Iterable[str]) -> list[dict[str, Any]]:
 
 def _with_defaults(component: Field) -> Field:
     """Return the pod spec of a component that has no runtime."""
-    paths = (*EXPLAINERS, "containers.*")
-    containers = [field for path in paths for field in component.select(path)]
-    filled = [
-        container.mapping() | {"resources": container["resources"].requirements()}
-        for container in containers
+    # An explainer is a container beside settings of its own, which are no fields of a pod.
+    filled: list[Any] = [
+        {"resources": explainer["resources"].requirements()}
+        for name in EXPLAINERS
+        for explainer in component.select(name)
     ]
+    for container in component.select("containers.*"):
+        filled.append(container.mapping() | {"resources": container["resources"].requirements()})
     if filled:
         filled[0] = merge({"name": _CONTAINER, "resources": _DEFAULT_RESOURCES}, filled[0])
     return Field(component.mapping() | {"containers": filled}, component.path)

@@ -76,6 +76,7 @@ class LlmInferenceService(WorkloadKind, frozen=True):
         for reference in spec.select("baseRefs.*.name"):
             if base := runtimes.get((_CONFIG, reference.text())):
                 bases.append(base.value)
+                caveats += self._unknown_in(base)
             else:
                 caveat = lack(reference.path, reference.text(), [name for _, name in runtimes])
                 caveats.append(replace(caveat, is_blocking=True))
@@ -87,6 +88,8 @@ class LlmInferenceService(WorkloadKind, frozen=True):
         for name in _preset_names(named):
             preset = runtimes.get((_CONFIG, _PREFIX + name))
             presets.append(preset.value if preset else _SHIPPED.get(name))
+            if preset:
+                caveats += self._unknown_in(preset)
             # The chart has no preset for pipelines.
             if preset is None and name.endswith("pipeline-parallel"):
                 caveats.append(replace(lack("spec", _PREFIX + name, []), is_blocking=True))
@@ -96,6 +99,10 @@ class LlmInferenceService(WorkloadKind, frozen=True):
         # 2. Its own fields count most.
         merged = Field(reduce(merge, (*presets, *bases, spec.mapping())), spec.path)
         return Field(root.mapping() | {"spec": merged.value, "storage": _storage(merged)})
+
+    def _unknown_in(self, preset: Field) -> Iterator[Caveat]:
+        """A preset has the keys of a service, and its `status` beside them."""
+        return replace(self.keys, harmless=(*self.keys.harmless, "status")).unknown_in(preset)
 
 
 def _preset_names(spec: Field) -> Iterator[str]:

@@ -40,6 +40,12 @@ from springtide.wire.k8s.controllers.kind import (
 
 _WAITER_RESOURCES: Final = {"limits": {"cpu": "200m", "memory": "256Mi"}}
 _AUTOSCALER_RESOURCES: Final = {"limits": {"cpu": "500m", "memory": "512Mi"}}
+_BACKEND: Final = "gcsFaultToleranceOptions.backend"
+_COLLECTOR: Final = "historyServerOptions.collectorOptions"
+_COLLECTOR_RESOURCES: Final = {
+    "requests": {"cpu": "50m", "memory": "64Mi"},
+    "limits": {"cpu": "200m", "memory": "256Mi"},
+}
 _QUEUE: Final = 'metadata.labels["volcano.sh/queue-name"]'
 _MODE: Final = 'metadata.labels["volcano.sh/network-topology-mode"]'
 _TIER: Final = 'metadata.labels["volcano.sh/network-topology-highest-tier-allowed"]'
@@ -92,10 +98,20 @@ class RayKind(WorkloadKind, frozen=True):
         if not head.mapping():
             raise MalformedObjectError(head.path, "required field is missing; add it.")
         root = _with_volcano_settings(root)
-        groups = [
-            Field(_completed(item), item.path) for item in cluster.select("workerGroupSpecs.*")
+        if (backend := cluster[_BACKEND]).value == "rocksdb":
+            caveats.append(Caveat(backend.path, "the volume claim of its head is not modelled."))
+        collectors: list[Any] = [
+            {
+                "name": "ray-history-collector",
+                "resources": options["resources"].requirements() or _COLLECTOR_RESOURCES,
+            }
+            for options in cluster.select(_COLLECTOR)
         ]
-        sidecars, patch = [], {"workerGroupSpecs": [group.value for group in groups]}
+        groups = [
+            Field(_completed(item, collectors), item.path)
+            for item in cluster.select("workerGroupSpecs.*")
+        ]
+        sidecars, patch = [*collectors], {"workerGroupSpecs": [group.value for group in groups]}
         if root["spec.submissionMode"].value == "SidecarMode":
             sidecars.append(_SUBMITTER)
         if cluster["enableInTreeAutoscaling"].typed(bool, default=False):
@@ -164,6 +180,7 @@ class RayCluster(RayKind, frozen=True):
     snapshot_paths: ClassVar[Words] = (
         "enableInTreeAutoscaling",
         "autoscalerOptions",
+        _COLLECTOR,
         "upgradeStrategy",
         "Recreate",
         _MODE,
@@ -432,14 +449,15 @@ def _worst_application(applications: Field, time: str) -> OperatorStatus | None:
     return None
 
 
-def _completed(group: Field) -> Any:
-    """Add a group's labels and the init container of its pods, as `DefaultWorkerPodTemplate`."""
+def _completed(group: Field, sidecars: Sequence[Any]) -> Any:
+    """Add a group's labels and the operator's containers, as `DefaultWorkerPodTemplate`."""
     main = next(iter(group.select("template.spec.containers.*")), Field(None))
     copied = {key: main[key].value for key in ("image", "securityContext") if main[key].value}
     waiter = {"name": _WAITER, "resources": _WAITER_RESOURCES, **copied}
     earlier = [field.value for field in group.select("template.spec.initContainers.*")]
     template = nest("metadata.labels", group["labels"].mapping())
-    template |= nest("spec.initContainers", [*earlier, waiter])
+    own = [field.value for field in group.select("template.spec.containers.*")]
+    template["spec"] = {"initContainers": [*earlier, waiter], "containers": [*own, *sidecars]}
     return merge(group.mapping(), {"template": template})
 
 

@@ -61,6 +61,7 @@ class TrainJob(ReplicatedJobs, frozen=True):
                     others=others,
                 )
             )
+        caveats += self.runtime_keys.unknown_in(runtime)
         for patch in spec.select("runtimePatches.*.trainingRuntimeSpec"):
             runtime = Field(merge(runtime.value, patch.mapping()), runtime.path)
         jobs = [
@@ -97,5 +98,8 @@ def _apply_overrides(job: Any, spec: Field) -> Any:
     for field, path in (("podSpecOverrides", f"{_POD}.spec"), ("podTemplateOverrides", _POD)):
         for override in spec[field].entries():
             if job.get("name") in [name.text() for name in override.select("targetJobs.*.name")]:
-                job = merge(job, nest(path, override.mapping()))
+                patch = {
+                    key: item for key, item in override.mapping().items() if key != "targetJobs"
+                }
+                job = merge(job, nest(path, patch))
     return job
