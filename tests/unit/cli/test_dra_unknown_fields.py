@@ -10,7 +10,7 @@ import pytest
 from springtide.cli.main import run
 from springtide.wire.documents import decode
 from springtide.wire.k8s import api_fields, dra_schema
-from springtide.wire.k8s.dra_fields import remove_unknown
+from springtide.wire.k8s.unknown_fields import set_aside
 from springtide.wire.source import InputSource
 from tests.support.builders import dra_manifests as dra
 from tests.support.builders.gpu_clusters import GPU, plain_node, stored
@@ -132,11 +132,11 @@ def test_every_field_of_the_published_api_is_read_or_named():
         return {key: example(field) for key, field in types[name].items()} if name in types else 0
 
     kinds = ("DeviceClass", "ResourceSlice", "ResourceClaim", "DeviceTaintRule")
-    paths = [
-        path
-        for kind in kinds
-        for path in remove_unknown(example(f"resource.v1.{kind}"), getattr(dra_schema, kind))
-    ]
+    paths = []
+    for kind in kinds:
+        value = example(f"resource.v1.{kind}")
+        set_aside(value, getattr(dra_schema, kind), None)
+        paths += value["unknownFields"]
 
     assert {path.rpartition(".")[2] for path in paths} == {
         "compatibilityGroups",

@@ -26,12 +26,12 @@ from springtide.model.template_devices import (
 from springtide.wire import strict
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import dra_schema
-from springtide.wire.k8s.dra_fields import remove_unknown
 from springtide.wire.k8s.resource_slices import to_slice
+from springtide.wire.k8s.unknown_fields import set_aside
 from springtide.wire.origin import Origin
 from springtide.wire.validation import FieldPath
 
-_UNKNOWN: Final = "unknown."
+_UNKNOWN: Final = "unknown_"
 _NVIDIA_CARDS: Final = {
     "T4": ("Tesla T4", 15360, "Turing", "7.5.0"),
     "A10G": ("NVIDIA A10G", 23028, "Ampere", "8.6.0"),
@@ -74,7 +74,9 @@ def read_slices(
     for index, entry in enumerate(entries):
         location = replace(origin, path=(*origin.path, *path, index))
         value = msgspec.json.decode(msgspec.json.encode(replace(entry, partial=False)))
-        unknown = remove_unknown(value, dra_schema.ResourceSliceSpec, "spec")
+        found: list[str] = []
+        set_aside(value, dra_schema.ResourceSliceSpec, found)
+        unknown = tuple(f"spec.{field}" for field in found)
         spec = strict.read(value, dra_schema.ResourceSliceSpec, origin=location)
         try:
             part = to_slice(dra_schema.ResourceSlice(spec=spec, unknown_fields=unknown))

@@ -12,7 +12,6 @@ from springtide.model.resource_slices import ResourceSlice
 from springtide.wire.k8s import dra_schema, schema
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed
 from springtide.wire.k8s.dra import to_resource_claim
-from springtide.wire.k8s.dra_fields import decode_device_object
 from springtide.wire.k8s.nodes import to_node
 from springtide.wire.k8s.pods import to_pod
 from springtide.wire.k8s.resource_slices import to_slice
@@ -35,12 +34,12 @@ def decode_pod(data: bytes | msgspec.Raw, parts: DecodeCache) -> Pod:
 
 def decode_claim(data: bytes | msgspec.Raw, _: DecodeCache) -> ResourceClaim:
     """Decode a ResourceClaim, or raise MalformedObjectError."""
-    return to_resource_claim(decode_device_object(data, _CLAIM))
+    return to_resource_claim(decode_typed(data, _CLAIM))
 
 
 def decode_slice(data: bytes | msgspec.Raw, _: DecodeCache) -> ResourceSlice:
     """Decode a ResourceSlice, or raise MalformedObjectError."""
-    return to_slice(decode_device_object(data, _SLICE))
+    return to_slice(decode_typed(data, _SLICE))
 
 
 def node_of_device_pod(data: bytes | msgspec.Raw) -> str:

@@ -1,28 +1,25 @@
 """The `resource.k8s.io` fields that Springtide knows.
 
 One schema covers v1, v1beta2 and v1beta1. Each level that decides an allocation is `Closed`: it
-lists the fields that are read, and as `Unused` those that cannot matter. `dra_fields` moves the
+lists the fields that are read, and as `UNREAD` those that cannot matter. `decode_typed` moves the
 path of any other field to the object's `unknown_fields`.
 """
 
 from typing import Any, TypeAlias
 
+from msgspec import Raw
+
 from springtide.base.taints import NO_SCHEDULE
-from springtide.wire.k8s.schema import ApiStruct, Metadata, Quantities
+from springtide.wire.k8s.schema import UNREAD, ApiStruct, Closed, Metadata, Quantities
 
 Amount: TypeAlias = str | int | float
-Unused: TypeAlias = Any
-
-
-class Closed(ApiStruct, frozen=True, forbid_unknown_fields=True):
-    """A structure that does not decode if it has a further field."""
 
 
 class Taint(Closed, frozen=True):
     key: str
     value: str = ""
     effect: str = NO_SCHEDULE
-    time_added: Unused = None
+    time_added: Raw = UNREAD
 
 
 class Toleration(Closed, frozen=True):
@@ -30,7 +27,7 @@ class Toleration(Closed, frozen=True):
     operator: str = ""
     value: str = ""
     effect: str = ""
-    toleration_seconds: Unused = None
+    toleration_seconds: Raw = UNREAD
 
 
 class NodeRequirement(Closed, frozen=True):
@@ -62,7 +59,7 @@ class Selector(Closed, frozen=True):
 class DeviceClassSpec(Closed, frozen=True):
     selectors: tuple[Selector, ...] = ()
     extended_resource_name: str | None = None
-    config: Unused = None
+    config: Raw = UNREAD
 
 
 class DeviceClass(ApiStruct, frozen=True, tag="DeviceClass", tag_field="kind"):
@@ -158,7 +155,7 @@ class ResourceSliceSpec(Closed, frozen=True):
     devices: tuple[Device, ...] = ()
     shared_counters: tuple[CounterSet, ...] = ()
     skip_node_operations: tuple[str, ...] = ()
-    partition_type_attribute: Unused = None
+    partition_type_attribute: Raw = UNREAD
 
 
 class ResourceSlice(ApiStruct, frozen=True, tag="ResourceSlice", tag_field="kind"):
@@ -220,21 +217,21 @@ class Result(Closed, frozen=True, rename={"share_id": "shareID", "admin_access":
     admin_access: bool | None = None
     consumed_capacity: Quantities | None = None
     share_id: str | None = None
-    tolerations: Unused = None
-    binding_conditions: Unused = None
-    binding_failure_conditions: Unused = None
-    skip_node_operations: Unused = None
+    tolerations: Raw = UNREAD
+    binding_conditions: Raw = UNREAD
+    binding_failure_conditions: Raw = UNREAD
+    skip_node_operations: Raw = UNREAD
 
 
 class AllocatedDevices(Closed, frozen=True):
     results: tuple[Result, ...] = ()
-    config: Unused = None
+    config: Raw = UNREAD
 
 
 class Allocation(Closed, frozen=True):
     devices: AllocatedDevices = AllocatedDevices()
     node_selector: NodeSelector | None = None
-    allocation_timestamp: Unused = None
+    allocation_timestamp: Raw = UNREAD
 
 
 class Consumer(ApiStruct, frozen=True):
@@ -277,7 +274,7 @@ class TaintSelector(Closed, frozen=True):
     driver: str | None = None
     pool: str | None = None
     device: str | None = None
-    all: Unused = None
+    all: Raw = UNREAD
     """It may only be true, and only without the others."""
 
 

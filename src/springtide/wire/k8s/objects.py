@@ -37,11 +37,9 @@ from springtide.wire.k8s.class_admission import apply_classes, resolve_priority
 from springtide.wire.k8s.custom_objects import CustomObject, to_custom_object
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_typed, decode_untyped
 from springtide.wire.k8s.dra import COMPUTE_DOMAIN, DraCollector
-from springtide.wire.k8s.dra_fields import decode_device_object
 from springtide.wire.k8s.helm_hooks import is_recreated
 from springtide.wire.k8s.kinds import (
     API_KINDS,
-    CLAIMS,
     CUSTOM_DECODER,
     DECODERS,
     KINDS_BY_SCHEMA,
@@ -226,8 +224,7 @@ class ObjectCollector:
         obj: Object
         try:
             if (decoder := DECODERS.get((group, kind))) is not None:
-                decode = decode_device_object if group == CLAIMS else decode_typed
-                obj = decode(raw, decoder)
+                obj = decode_typed(raw, decoder)
             else:
                 obj = replace(decode_typed(raw, CUSTOM_DECODER), api_version=f"{group}/", kind=kind)
         except MalformedObjectError as error:

@@ -447,4 +447,4 @@ def test_stored_template_keeps_lists_and_stays_unknown() -> None:
 
     assert len(part.devices[0].attributes) == len(lists)
     assert restored.devices[0].attributes == part.devices[0].attributes
-    assert restored.devices[0].unknown_fields == ("spec.devices[0].unknown.novel",)
+    assert restored.devices[0].unknown_fields == ("spec.devices[0].unknown_novel",)
