@@ -71,7 +71,6 @@ class PluginConfig(msgspec.Struct, frozen=True, rename="camel"):
 class SchedulerProfile(msgspec.Struct, frozen=True, rename="camel"):
     scheduler_name: str | None = None
     percentage_of_nodes_to_score: Int32 | None = None
-    percentage_of_placements_to_score: Int32 | None = None
     plugins: Plugins | None = None
     plugin_config: tuple[PluginConfig, ...] = ()
 
@@ -152,7 +151,6 @@ class SchedulerConfiguration(msgspec.Struct, frozen=True, rename="camel"):
     enable_profiling: bool | None = None
     enable_contention_profiling: bool | None = None
     percentage_of_nodes_to_score: Int32 | None = None
-    percentage_of_placements_to_score: Int32 | None = None
     pod_initial_backoff_seconds: Int64 | None = None
     pod_max_backoff_seconds: Int64 | None = None
     profiles: tuple[SchedulerProfile, ...] = ()

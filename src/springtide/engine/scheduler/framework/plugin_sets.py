@@ -57,7 +57,7 @@ KNOWN_PLUGINS: Final[Mapping[str, frozenset[str]]] = {
         "DynamicResources": (
             *_FILTERS, "postFilter", SCORE, "reserve", "preBind", "preEnqueue",
         ),
-        "DefaultPreemption": ("postFilter", "preEnqueue", "reserve"),
+        "DefaultPreemption": ("postFilter", "preEnqueue"),
         "NodeResourcesBalancedAllocation": _SCORED,
         "ImageLocality": (SCORE,),
         "DefaultBinder": ("bind",),
@@ -66,7 +66,7 @@ KNOWN_PLUGINS: Final[Mapping[str, frozenset[str]]] = {
         "DeferredPodScheduling": (*_FILTERS, "bind"),
     }.items()
 }  # fmt: skip
-"""The plugins of kube-scheduler and the extension points that they have in 1.37 or 1.38."""
+"""The plugins of kube-scheduler and their extension points, with the default feature gates of 1.37 or 1.38."""
 
 Lists = Mapping[str, tuple[str, ...]]
 
