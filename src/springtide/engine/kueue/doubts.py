@@ -1,12 +1,16 @@
-"""Finds the decisions that fair sharing, or a preemption that is not predicted, could change."""
+"""Finds the decisions that fair sharing, a hash, or a preemption that is not predicted could change."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
+from itertools import permutations
+from typing import Final
 
-from springtide.engine.kueue.flavors import Mode
-from springtide.engine.kueue.quota import QuotaNode
+from springtide.engine.kueue.flavors import FlavorAssigner, Mode
+from springtide.engine.kueue.quota import Holder, QuotaNode, without
 from springtide.engine.kueue.scheduler import Entry
-from springtide.model.kueue import FlavorResource, Workload
+from springtide.model.kueue import FlavorResource, PodSet, Workload
+
+PERMUTED_POD_SETS_MAX: Final = 4
 
 
 def fair_sharing_entries(entries: Iterable[Entry]) -> list[Entry]:
@@ -44,6 +48,29 @@ def find_doubts(entries: Sequence[Entry], fair: Sequence[Entry]) -> dict[Entry, 
             for entry in group:
                 doubts.setdefault(entry, "fair sharing decides which of several jobs goes first")
     return doubts
+
+
+def depends_on_order(entry: Entry) -> bool:
+    """Return whether another order of its pod sets may give an entry other flavors, or none."""
+    assigner, pod_sets = entry.queue.assigner.roomless, entry.workload.pod_sets
+    choices = assigner.demand(pod_sets).choices
+    if len(pod_sets) == 1 or all(len(choice.candidates) <= 1 for choice in choices):
+        return False
+    if len(pod_sets) > PERMUTED_POD_SETS_MAX:
+        return not (entry.admitted is None and assigner.lacks_quota(pod_sets))
+    usage = entry.admitted.usage if entry.admitted else {}
+    with without([Holder(entry.workload, entry.queue.node, usage)]):
+        return len({_flavors(assigner, order) for order in permutations(pod_sets)}) > 1
+
+
+def _flavors(
+    assigner: FlavorAssigner, pod_sets: tuple[PodSet, ...]
+) -> frozenset[tuple[str, tuple[str, ...]]]:
+    """Return the flavors of each pod set in the first search that fits, if there is one."""
+    for attempt in assigner.attempts(pod_sets):
+        if attempt.mode is Mode.FIT:
+            return frozenset((item.name, item.flavors) for item in assigner.assignments(attempt))
+    return frozenset()
 
 
 def _claims(entry: Entry) -> set[FlavorResource]:

@@ -103,16 +103,6 @@ class Attempt(NamedTuple):
     placements: tuple[Placement, ...] = ()
     victims: tuple[Holder, ...] = ()
 
-    @property
-    def depends_on_order(self) -> bool:
-        """Return whether pod sets that had a choice of the same flavors got different ones."""
-        chosen = {
-            (choice.group, flavor)
-            for choice, flavor in zip(self.demand.choices, self.flavors, strict=True)
-            if len(choice.candidates) > 1
-        }
-        return len(chosen) > len({group for group, _ in chosen})
-
 
 class _Option(NamedTuple):
     """One flavor for a choice. `contested` is its quota that is in use."""

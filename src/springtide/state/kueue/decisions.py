@@ -13,7 +13,7 @@ from springtide.base.kueue_keys import TOPOLOGY_GATE
 from springtide.base.selectors import NodeSelectorRequirement
 from springtide.base.taints import Toleration
 from springtide.engine.kueue.domains import Domains, Placement
-from springtide.engine.kueue.doubts import fair_sharing_entries, find_doubts
+from springtide.engine.kueue.doubts import depends_on_order, fair_sharing_entries, find_doubts
 from springtide.engine.kueue.flavors import Attempt
 from springtide.engine.kueue.new_nodes import has_nodes, needing_nodes
 from springtide.engine.kueue.remedies import Explainer
@@ -293,6 +293,9 @@ class KueueDecisions:
         attempt = entry.admitted or self._needing_nodes.get(entry)
         if hold := self.queues.request_doubt(workload, queue) or _uneven_slices(entry, attempt):
             yield self._held(job, hold)
+        elif not job.is_ordered and depends_on_order(entry):
+            cause = "which of its pods get which flavor depends on a hash"
+            yield self._held(job, unknown(cause, "Select one flavor's nodes in each pod."))
         elif attempt is None:
             yield self._rejected(job, entry)
         elif hold := self._admission_doubt(job, entry, attempt):
@@ -363,9 +366,6 @@ class KueueDecisions:
             return hold
         if doubt := self._doubts.get(entry):
             return unknown(f"there is quota for it, but {doubt}", _watch(workload))
-        if not job.is_ordered and attempt.depends_on_order:
-            remedy = "Select one flavor's nodes in each pod."
-            return unknown("which of its pods get which flavor depends on a hash", remedy)
         if self.queues.config.blocks_until_ready and self._unready:
             return waiting(f"the pods of {self._unready.label} must be ready first")
         # Kueue has a reason to hold a job back while it lacks nodes, or while its victims leave.

@@ -298,3 +298,17 @@ def test_workload_that_kueue_passes_over_takes_no_quota(decide, metadata, condit
     older["metadata"] |= metadata
 
     assert decide(queue("q", {"a": 1}), older, job("j", "q"))["j"].state == expected
+
+
+@pytest.mark.parametrize(("quota", "expected"), [(2, "Unknown"), (3, "Admitted")])
+def test_group_is_unknown_if_only_another_order_splits_it(read, quota, expected):
+    """If the pod that selects a flavor goes first, the other pod moves on rather than borrow."""
+    labels = QUEUED | {f"{GROUP}/pod-group-name": "g"}
+    specs = template(1)["spec"], template(2, nodeSelector={"pool": "a"})["spec"]
+    group = [
+        manifest("v1", "Pod", spec, name=f"p{n}", labels=labels) for n, spec in enumerate(specs)
+    ]
+    fungibility = {"whenCanBorrow": "TryNextFlavor"}
+    queues = queue("q", {"a": quota, "b": 2}, cohortName="c", flavorFungibility=fungibility)
+
+    assert pods_by_state(read(queues, cohort("c", quotas={"a": 4}), group)) == {expected: 2}
