@@ -44,7 +44,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     - `is_new`: the input has no such Workload; it may replace the stored one `replaces`
     - `is_submitted`: the job is in the cluster already
-    - `is_ordered`: the order of its pod sets is known; Kueue sorts those of plain pods by a hash
+    - `is_ordered`: the order of its pod sets is known; Kueue sorts those of a pod group by a hash
     - `is_gated`, `is_released`: its pods exist, and wait for Kueue or have been admitted
     - `hold`: why it is not evaluated at all
     - `keys`: those of its pods, if they were only named
