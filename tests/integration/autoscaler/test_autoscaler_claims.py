@@ -111,3 +111,16 @@ async def test_node_whose_device_is_passed_over_is_neither_replaced_nor_joined(i
             await asyncio.sleep(10)
 
         assert (cluster.targets, cluster.account.launched) == ({"gpu": size}, launched)
+
+
+@pytest.mark.parametrize(("fields", "launched"), [({"novel": True}, []), ({}, ["gpu"])])
+async def test_no_node_is_bought_for_a_pod_with_an_unknown_field(fields, launched):
+    pod = stored("p", {GPU: 2})
+    pod["spec"] |= fields
+    with aws_cluster(gpu={}) as cluster:
+        await run(cluster, pod)
+
+        assert cluster.account.launched == launched
+        assert any("spec.novel" in text for text in cluster.events("NotTriggerScaleUp")) == bool(
+            fields
+        )

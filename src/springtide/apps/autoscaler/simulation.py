@@ -694,14 +694,18 @@ class Simulator:
 
 
 def _hold_back_unknown(loop: _Loop) -> set[str]:
-    """Leave out the pods whose devices depend on an unknown field, and return the nodes with those.
+    """Leave out the pods that depend on an unknown field, and return the nodes with such devices.
 
-    The devices that such a pod waits for may be free, so it gets no new node, and theirs stays.
+    A pod's own field may rule out a new node too. The devices that a pod waits for may be free, so
+    their node stays.
     """
     fields, nodes = UnknownFields(loop.state), set[str]()
     held: dict[str, list[Pod]] = {}
-    for pod in loop.pending if loop.pending and fields.exist else ():
-        if field := fields.of(pod):
+    for pod in loop.pending:
+        if pod.spec.unknown_fields:
+            reason = f"Springtide does not know its field spec.{pod.spec.unknown_fields[0]}"
+            held.setdefault(reason, []).append(pod)
+        elif fields.exist and (field := fields.of(pod)):
             held.setdefault(describe_unknown(field), []).append(pod)
             nodes.update(fields.by_node(pod))
     loop.hold_back([(pods, reason) for reason, pods in held.items()])

@@ -259,6 +259,8 @@ class DrainRules:
     def _detail(self, pod: Pod, reason: BlockingReason) -> str:
         if reason is BlockingReason.LOCAL_STORAGE:
             return ", ".join(_kept_volumes(pod))
+        if reason is BlockingReason.UNKNOWN_FIELD:
+            return f"spec.{pod.spec.unknown_fields[0]}"
         return self._denials[pod.uid] if reason is BlockingReason.DENIED else ""
 
     def _reasons(
@@ -338,6 +340,8 @@ class DrainRules:
                 yield BlockingReason.JOB_RETRIES
         if pod.uid in self._denials:
             yield BlockingReason.DENIED
+        if pod.spec.unknown_fields:
+            yield BlockingReason.UNKNOWN_FIELD
         cluster = self._cluster
         if pod.spec.volumes and cluster and (reason := volume_obstacle(pod, cluster.tables)):
             yield reason

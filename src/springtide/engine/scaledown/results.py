@@ -67,6 +67,7 @@ class BlockingReason(StrEnum):
     JOB_COUNTS = "JobCountsEviction"
     PINNED = "PinnedToNode"
     DENIED = "ReplacementDenied"
+    UNKNOWN_FIELD = "UnknownField"
     TOLERATES_DRAIN = "ToleratesDrain"
     SHARED_VOLUME = "SharedReadWriteOnceVolume"
     EPHEMERAL_VOLUME = "EphemeralVolumeNotReplaceable"
@@ -127,6 +128,7 @@ _MESSAGES: Final[dict[Rule, str]] = {
     BlockingReason.JOB_COUNTS: "belongs to a Job that counts an eviction as a failure",
     BlockingReason.PINNED: "has a template that sets nodeName",
     BlockingReason.DENIED: "has a replacement that admission would deny",
+    BlockingReason.UNKNOWN_FIELD: "has a field that Springtide does not know",
     BlockingReason.TOLERATES_DRAIN: "has devices, and tolerates the taint of a draining node",
     BlockingReason.SHARED_VOLUME: "shares a ReadWriteOnce volume with another pod",
     BlockingReason.EPHEMERAL_VOLUME: "has an ephemeral volume that a new pod may not get",
@@ -158,6 +160,7 @@ REMEDIES: Final[dict[Rule, str]] = {
     BlockingReason.JOB_RETRIES: _IGNORE_DISRUPTIONS,
     BlockingReason.JOB_COUNTS: _IGNORE_DISRUPTIONS,
     BlockingReason.PINNED: "Remove nodeName from the pods' templates.",
+    BlockingReason.UNKNOWN_FIELD: "Upgrade Springtide, or do without the field.",
     BlockingReason.TOLERATES_DRAIN: f"Narrow the pods' tolerations, or annotate them {_SAFE}=true.",
     BlockingReason.SMALLER_DEVICE: "Give the pods a node selector, or pass --scale-down-allow-smaller-devices if less memory will do.",
 }

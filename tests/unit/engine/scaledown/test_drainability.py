@@ -123,6 +123,7 @@ CASES = {
     "budget-healthy": ("pods", with_status(is_ready=False), HEALTHY),
     "budget-unhealthy": ("NotEnoughPdb", with_status(is_ready=False), budget(0)),
     "tolerates-all": ("pods", running_pod(tolerations=[{"operator": "Exists"}])),
+    "unknown-field": ("UnknownField", running_pod(novelty=True)),
     "tolerates-all-with-device": ("ToleratesDrain", tolerant_gpu_pod()),
     "tolerates-all-safe": ("pods", tolerant_gpu_pod(meta={"annotations": SAFE})),
     "tolerates-one": ("pods", running_pod(tolerations=[{"key": "gpu", "operator": "Exists"}])),
