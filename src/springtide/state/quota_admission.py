@@ -203,7 +203,7 @@ def without_usage(
     quota: NamespaceQuota, claims: ClaimCharges, pods: Iterable[Pod]
 ) -> NamespaceQuota:
     """Return the quota as it is reported once these pods are gone, with the claims that they own."""
-    freed = _Account(quota)
+    freed = _Account(quota, claims)
     for pod in pods:
         if pod.namespace != quota.namespace:
             continue

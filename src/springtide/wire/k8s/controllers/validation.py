@@ -7,7 +7,7 @@ from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.template_changes import differs
 
-_CHOICES: Final = {
+_CHOICES: Final[dict[str, dict[str, tuple[str, ...]]]] = {
     "Job": {
         "completionMode": ("NonIndexed", "Indexed"),
         "podReplacementPolicy": ("TerminatingOrFailed", "Failed"),
