@@ -37,7 +37,7 @@ class Cluster:
     """An API transport that serves the objects of deploy/extender, one GPU node and one pod."""
 
     def __init__(self):
-        self.version, self.now = "v1.37.0-eks-1", NOW
+        self.version, self.now = "v1.38.0-eks-1", NOW
         self.annotations = {REGISTER: "GPU-a,10,16000,100,NVIDIA-Tesla T4,0,true,0,hami-core:"}
         status = {"allocatable": {"cpu": "8", "pods": "9", "nvidia.com/gpu": "10"}}
         self.allocatable = status["allocatable"]
