@@ -99,10 +99,14 @@ class ClaimedDevice(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClaimAllocation(msgspec.Struct, frozen=True):
-    """A claim's devices; `terms` select the nodes that can use them, None means all."""
+    """A claim's devices; `terms` select the nodes that can use them, None means all.
+
+    If it `skips_operations` of the kubelet, a node must also declare that it can.
+    """
 
     devices: tuple[ClaimedDevice, ...] = ()
     terms: tuple[NodeSelectorTerm, ...] | None = None
+    skips_operations: bool = False
 
     def takes_from(self, pools: Container[PoolName]) -> bool:
         """Return whether it keeps other claims from a device of these pools."""

@@ -305,7 +305,8 @@ def _allocation(
     if any(field.startswith(path) for field in unknown_fields):
         # What a share takes is not known then, so it takes the whole device.
         uses = tuple(replace(use, consumed=None) for use in uses)
-    return ClaimAllocation(uses, to_terms(allocation.node_selector))
+    skipping = [item for item in allocation.devices.results if item.skip_node_operations]
+    return ClaimAllocation(uses, to_terms(allocation.node_selector), bool(skipping))
 
 
 def _use(result: dra_schema.Result, *, path: str) -> ClaimedDevice:

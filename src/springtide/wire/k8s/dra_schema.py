@@ -220,7 +220,7 @@ class Result(Closed, frozen=True, rename={"share_id": "shareID", "admin_access":
     tolerations: Raw = UNREAD
     binding_conditions: Raw = UNREAD
     binding_failure_conditions: Raw = UNREAD
-    skip_node_operations: Raw = UNREAD
+    skip_node_operations: tuple[str, ...] = ()
 
 
 class AllocatedDevices(Closed, frozen=True):

@@ -130,9 +130,12 @@ def pool_view(pool: ResourcePool, node: Node, *, name: str = "") -> PoolView | N
             devices.extend(zip(part, reachable, strict=True))
     if not devices:
         return None
-    # No description of a template has features. Its driver is taken to suit its kubelet.
-    can_skip = SKIP_FEATURE in node.declared_features or bool(node.device_slices)
-    return PoolView(pool, tuple(devices), can_skip, node.kubelet_minor >= V1_38)
+    return PoolView(pool, tuple(devices), can_skip_operations(node), node.kubelet_minor >= V1_38)
+
+
+def can_skip_operations(node: Node) -> bool:
+    """No description of a template has features, so its driver is taken to suit its kubelet."""
+    return SKIP_FEATURE in node.declared_features or bool(node.device_slices)
 
 
 def is_in_scope(scope: NodeScope, node: Node, *, name: str) -> bool:

@@ -14,7 +14,11 @@ NAME_FIELD = "metadata.name"
 def claim_allocations(solution: Solution, *, node: str) -> tuple[ClaimAllocation, ...]:
     """Return each claim's allocation for a pod placed on `node`."""
     return tuple(
-        ClaimAllocation(tuple(map(_use, claim)), allocation_terms(claim, node=node))
+        ClaimAllocation(
+            tuple(map(_use, claim)),
+            allocation_terms(claim, node=node),
+            skips_operations=bool([item for item in claim if item.candidate.skips_operations]),
+        )
         for claim in solution
     )
 

@@ -10,7 +10,7 @@ from typing import Final
 
 import numpy as np
 
-from springtide.base.selectors import NodeSelectorTerm, any_term_matches
+from springtide.base.selectors import any_term_matches
 from springtide.engine.scheduler.dra.allocator import ClaimAllocator
 from springtide.engine.scheduler.dra.errors import CANNOT_ALLOCATE
 from springtide.engine.scheduler.dra.evaluator import (
@@ -21,6 +21,7 @@ from springtide.engine.scheduler.dra.evaluator import (
 )
 from springtide.engine.scheduler.dra.pod_claims import ResolvedClaim
 from springtide.engine.scheduler.dra.pool_index import NodePools
+from springtide.engine.scheduler.dra.pools import can_skip_operations
 from springtide.engine.scheduler.dra.requests import OWN_CLAIM
 from springtide.engine.scheduler.dra.results import claim_allocations
 from springtide.engine.scheduler.dra.states import NO_ROOM
@@ -38,9 +39,9 @@ NOT_ON_NODE: Final = ClaimsResult(reason="resourceclaim not available on the nod
 class ClaimsCheck:
     """Evaluates one pod's ResourceClaims, or raises `UnknownDeviceClassError`.
 
-    `reused` has the claims that are allocated already, and `node_terms` their node selectors.
-    `extended` are the pod's resources that a DeviceClass backs. `errors` has the detail codes of
-    the errors that have occurred so far, which abort an attempt.
+    `reused` has the claims that are allocated already, and `restricted` those that only some nodes
+    can use. `extended` are the pod's resources that a DeviceClass backs. `errors` has the detail
+    codes of the errors that have occurred so far, which abort an attempt.
     """
 
     def __init__(
@@ -50,7 +51,7 @@ class ClaimsCheck:
         *,
         unallocated: Sequence[ResolvedClaim],
         reused: tuple[HeldClaim, ...],
-        node_terms: Sequence[tuple[str, tuple[NodeSelectorTerm, ...]]],
+        restricted: Sequence[HeldClaim],
         extended: frozenset[str],
     ) -> None:
         self.errors: list[int] = []
@@ -58,7 +59,7 @@ class ClaimsCheck:
         self._spec = info.spec
         self._keys = [claim.key for claim in unallocated]
         self._reused = reused
-        self._node_terms = node_terms
+        self._restricted = restricted
         self._extended = sorted(extended)
         self._results: Interner[ClaimsResult] = Interner((ALLOCATABLE,))
         own = tuple(claim.content for claim in unallocated)
@@ -71,7 +72,7 @@ class ClaimsCheck:
         detail = np.zeros(len(rows), np.uint64)
         for evaluator, at in self.evaluators(ledger, rows):
             detail[at] = self._details(evaluator, ledger, rows[at])
-        if self._node_terms:
+        if self._restricted:
             for index in np.flatnonzero(detail == 0).tolist():
                 if self._unavailable_at(ledger, rows[index]):
                     detail[index] = self._results.code(NOT_ON_NODE)
@@ -112,7 +113,7 @@ class ClaimsCheck:
     def unavailable(self, ledger: Ledger, rows: Iterable[int]) -> frozenset[str]:
         """Return the allocated claims that make any of these rows infeasible."""
         keys: set[str] = set()
-        for row in rows if self._node_terms else ():
+        for row in rows if self._restricted else ():
             if self.allocate(ledger, row) is not None:
                 keys.update(self._unavailable_at(ledger, row))
         return frozenset(keys)
@@ -213,10 +214,14 @@ class ClaimsCheck:
 
     def _unavailable_at(self, ledger: Ledger, row: int) -> list[str]:
         """Return the claims whose devices the row's node cannot use."""
-        labels, name = ledger.nodes[row].labels, ledger.names[row]
-        return [
-            key for key, terms in self._node_terms if not any_term_matches(terms, labels, name=name)
-        ]
+        node, name, keys = ledger.nodes[row], ledger.names[row], []
+        for claim in self._restricted:
+            terms = claim.allocation.terms
+            is_selected = terms is None or any_term_matches(terms, node.labels, name=name)
+            is_supported = not claim.allocation.skips_operations or can_skip_operations(node)
+            if not (is_selected and is_supported):
+                keys.append(claim.key)
+        return keys
 
     def _named_evaluator(self, ledger: Ledger, row: int) -> ClaimsEvaluator:
         contents = self._claims_at(ledger, row)

@@ -93,7 +93,7 @@ class DynamicResources:
         from springtide.engine.scheduler.dra.requests import UnknownDeviceClassError  # noqa: PLC0415
         from springtide.engine.scheduler.framework.claims_check import ClaimsCheck  # noqa: PLC0415
 
-        unallocated, reused, node_terms = [], [], []
+        unallocated, reused, restricted = [], [], []
         for claim in claims:
             if fields := claim.content.unknown_fields:
                 unknown = UnknownField(kind="ResourceClaim", name=claim.key, path=fields[0])
@@ -106,15 +106,17 @@ class DynamicResources:
             # A pod that replaces the last user of a claim is created before Kubernetes deallocates
             # the claim. So it is planned only where the claim is, even if the ledger has freed it.
             allocation = held or claim.allocation
-            if allocation is not None and allocation.terms is not None:
-                node_terms.append((claim.key, allocation.terms))
+            if allocation is not None and (
+                allocation.terms is not None or allocation.skips_operations
+            ):
+                restricted.append(HeldClaim(claim.key, allocation))
         try:
             check = ClaimsCheck(
                 self.allocator,
                 info,
                 unallocated=unallocated,
                 reused=tuple(reused),
-                node_terms=node_terms,
+                restricted=restricted,
                 extended=extended,
             )
         except UnknownDeviceClassError as error:

@@ -147,6 +147,16 @@ def test_allocated_claim_restricts_the_pod_to_nodes_of_its_devices() -> None:
     assert rejections == [unresolvable(NAME, "resourceclaim not available on the node"), None]
 
 
+def test_allocation_that_skips_operations_needs_a_node_that_declares_the_feature() -> None:
+    skipping = ClaimAllocation(claim_allocation("d").devices, skips_operations=True)
+    able = replace(large_node("b"), declared_features=frozenset({"DRAOptionalNodeOperations"}))
+    ledger = ledger_of([large_node("a"), able])
+
+    rejections = rejections_of(pod_with_claims("mine"), objects(claim(allocation=skipping)), ledger)
+
+    assert rejections == [unresolvable(NAME, "resourceclaim not available on the node"), None]
+
+
 def test_error_is_distinguished_from_a_rejection() -> None:
     lacking = resource_slice(dra_device("d"), node="b")
     dra = objects(NODE_SLICES[0], lacking, claim(spec=content(request(selector="model=a"))))
