@@ -181,17 +181,36 @@ def test_collector_of_rays_history_server_runs_in_every_pod():
     }
 
 
-@pytest.mark.parametrize("kind", ["Sandbox", "CloneSet"])
-def test_claim_template_of_a_missing_class_keeps_its_pod_from_starting(reports, kind):
-    disks = stored(manifest("storage.k8s.io/v1", "StorageClass", None, "disks")) | {
-        "provisioner": "example.org",
-        "volumeBindingMode": "WaitForFirstConsumer",
-    }
+DISKS = stored(manifest("storage.k8s.io/v1", "StorageClass", None, "disks")) | {
+    "provisioner": "example.org",
+    "volumeBindingMode": "WaitForFirstConsumer",
+}
 
-    def verdict(name):
-        size = {"requests": {"storage": "1Gi"}}
-        spec = {"storageClassName": name, "accessModes": ["ReadWriteOnce"], "resources": size}
-        value = edit(kind, "spec.volumeClaimTemplates", [{"metadata": {"name": "d"}, "spec": spec}])
-        return reports.verdict([*NODES, disks], [value])["verdict"]
 
-    assert (verdict("disks"), verdict("absent")) == ("StartsNow", "Never")
+def claim_spec(name):
+    size = {"requests": {"storage": "1Gi"}}
+    return {"storageClassName": name, "accessModes": ["ReadWriteMany"], "resources": size}
+
+
+@pytest.mark.parametrize(("name", "verdict"), [("disks", "StartsNow"), ("absent", "Never")])
+@pytest.mark.parametrize("kind", ["Sandbox", "CloneSet", "Job"])
+def test_claim_that_the_operator_creates_needs_its_class(reports, kind, name, verdict):
+    value = edit(
+        kind, "spec.volumeClaimTemplates", [{"metadata": {"name": "d"}, "spec": claim_spec(name)}]
+    )
+    if kind == "Job":
+        value = edit(kind, "spec.volumes", [{"mountPath": "/d", "volumeClaim": claim_spec(name)}])
+
+    assert reports.verdict([*NODES, DISKS], [value])["verdict"] == verdict
+
+
+@pytest.mark.parametrize(("name", "starts"), [("data", True), ("absent", False)])
+def test_volcano_job_needs_the_claim_that_it_names(reports, name, starts):
+    claim = stored(
+        manifest("v1", "PersistentVolumeClaim", claim_spec("disks"), "data"), namespace="ml"
+    )
+    value = edit("Job", "spec.volumes", [{"mountPath": "/d", "volumeClaimName": name}])
+
+    answer = reports.verdict([*NODES, DISKS, claim], [value])
+
+    assert (answer["verdict"] == "StartsNow", "absent" in answer["answer"]) == (starts, not starts)

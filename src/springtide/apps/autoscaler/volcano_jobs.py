@@ -95,7 +95,9 @@ class VolcanoJobs:
         except SpringtideError as error:
             return self._skip(group, str(error), now_s)
         if problem := next((item for item in decoded.problems if item.is_blocking), None):
-            return self._skip(group, f"{problem.field}: {problem.message}", now_s)
+            return self._skip(
+                group, f"{problem.field}: {problem.message}".removeprefix(": "), now_s
+            )
         cluster = replace(
             self._cache.input(), manifests=decoded.manifests, admission=decoded.admission
         )

@@ -13,6 +13,7 @@
     read: [minAvailable, schedulerName, priorityClassName, queue, policies, maxRetry]
     harmless: [minSuccess, plugins, runningEstimate, ttlSecondsAfterFinished]
     below:
+      volumes.*: {read: [volumeClaimName, volumeClaim], harmless: [mountPath]}
       networkTopology: &volcano-topology {read: [mode, highestTierAllowed, highestTierName]}
       tasks.*:
         read: [name, replicas, minAvailable, template, dependsOn, policies, topologyPolicy]

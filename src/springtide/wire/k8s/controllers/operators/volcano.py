@@ -4,12 +4,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from typing import ClassVar, Final
 
 from springtide.model.pod import Pod
-from springtide.wire.k8s.controllers.desired import Milestone, WorkloadRole
-from springtide.wire.k8s.controllers.fields import Field
+from springtide.wire.k8s.controllers.desired import Caveat, Milestone, WorkloadRole
+from springtide.wire.k8s.controllers.fields import Field, merge, nest
 from springtide.wire.k8s.controllers.kind import (
     ANY_ROLE,
     PeerGroup,
     Precondition,
+    Runtimes,
     Words,
     WorkloadKind,
 )
@@ -25,7 +26,7 @@ _EVICTION_EVENTS: Final = {
 
 class VolcanoJob(WorkloadKind, frozen=True):
     snapshot_paths: ClassVar[Words] = (
-        "policies.events", "event", "action", "maxRetry", "retryCount", "*",
+        "policies.events", "event", "action", "maxRetry", "retryCount", "*", "volumeClaim", "volumeClaimName",
         *_EVICTION_EVENTS, *_ENDING_ACTIONS, *_RESTARTS,
     )  # fmt: skip
 
@@ -33,6 +34,28 @@ class VolcanoJob(WorkloadKind, frozen=True):
     def typed_name(self) -> str:
         """Without its group, the name also means the built-in Job."""
         return f"job.{self.group}"
+
+    def resolve(self, root: Field, runtimes: Runtimes, caveats: list[Caveat]) -> Field:
+        """Mount the job's volumes in every task, as `createJobPod`."""
+        mounts = [
+            {"name": f"job-volume-{index}", "persistentVolumeClaim": {"claimName": name}}
+            for index, name in enumerate(_claims(root))
+        ]
+        if not mounts:
+            return root
+        tasks = []
+        for task in root.select("spec.tasks.*"):
+            own = [volume.value for volume in task.select("template.spec.volumes.*")]
+            tasks.append(merge(task.value, nest("template.spec.volumes", [*own, *mounts])))
+        return Field(merge(root.value, nest("spec.tasks", tasks)))
+
+    def claim_templates(self, root: Field, template: Field) -> Sequence[Field]:
+        """All pods share the claims that the controller has yet to create."""
+        return [
+            Field({"metadata": {"name": name}, "spec": volume["volumeClaim"].value}, volume.path)
+            for name, volume in _claims(root).items()
+            if not volume["volumeClaimName"].text()
+        ]
 
     def preconditions(self, root: Field, roles: Sequence[WorkloadRole]) -> Iterator[Precondition]:
         """As `waitDependsOnTaskMeetCondition`."""
@@ -53,6 +76,15 @@ class VolcanoJob(WorkloadKind, frozen=True):
         for task in root.select("spec.tasks.*"):
             endings[task["name"].text()] = _ending(root, [*task.select("policies.*"), *shared])
         return endings if any(endings.values()) else {}
+
+
+def _claims(root: Field) -> dict[str, Field]:
+    """Return the job's volumes by the names of their claims. The controller names a new one."""
+    job = root["metadata.name"].text()
+    return {
+        volume["volumeClaimName"].text() or f"{job}-pvc-{index}": volume
+        for index, volume in enumerate(root.select("spec.volumes.*"))
+    }
 
 
 def _ending(root: Field, policies: Sequence[Field]) -> str:
