@@ -80,11 +80,16 @@ class DevicePreemption:
     def review(
         self, pod: Pod, victims: Mapping[str, Collection[str]], *, now_s: float
     ) -> list[str]:
-        """Return the nodes on which kube-scheduler's victims would not be evicted in vain."""
+        """Return the nodes on which kube-scheduler's victims would not be evicted in vain.
+
+        Since 1.38 it also offers the nodes that lack only devices, without any victim. It evicts
+        nothing there, so such a node must not suspend our own search.
+        """
         if pod.uid in self._nominations.by_uid:
             return []
+        offered = {node: uids for node, uids in victims.items() if uids}
         with self._nominations.applied_to(pod):
-            nodes = [node for node, uids in victims.items() if self._helps(pod, node, uids)]
+            nodes = [node for node, uids in offered.items() if self._helps(pod, node, uids)]
         if nodes and self._policy.is_confirmed(pod):
             self._suspended_until[pod.uid] = now_s + SCHEDULER_WAIT_S
         return nodes

@@ -269,3 +269,12 @@ def test_the_scheduler_and_the_extender_do_not_preempt_for_one_pod_at_once() -> 
     cluster.wait(120)
     assert evicted_for(cluster, urgent, ["n1"]) == {"a"}
     assert cluster.scheduler.preempt(urgent, victims, now_s=cluster.now_s) == []
+
+
+def test_a_node_that_the_scheduler_offers_without_victims_does_not_delay_an_eviction() -> None:
+    cluster, urgent = cluster_of("n1"), share("urgent", 1000)
+    start(cluster, "a", 1000)
+    cluster.filter(urgent)
+
+    assert cluster.scheduler.preempt(urgent, {"n1": []}, now_s=cluster.now_s) == []
+    assert evicted_for(cluster, urgent) == {"a"}
