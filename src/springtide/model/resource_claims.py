@@ -156,15 +156,11 @@ class HeldClaim(msgspec.Struct, frozen=True):
 
 
 class ClaimTemplate(msgspec.Struct, frozen=True, kw_only=True):
-    """A ResourceClaimTemplate, from which each pod gets its own claim.
-
-    It `has_config` if it passes parameters to a driver.
-    """
+    """A ResourceClaimTemplate, from which each pod gets its own claim."""
 
     namespace: str
     name: str
     content: ClaimContent = NO_CONTENT
-    has_config: bool = False
 
     @property
     def key(self) -> str:

@@ -102,7 +102,6 @@ class DraCollector:
                     namespace=metadata.namespace or DEFAULT_NAMESPACE,
                     name=name,
                     content=ClaimContent(requests=(ExactRequest(request),)),
-                    has_config=True,
                 )
                 self._channels[template.key] = template
                 return True
@@ -218,7 +217,6 @@ def to_claim_template(template: dra_schema.ResourceClaimTemplate) -> ClaimTempla
         namespace=metadata.namespace or DEFAULT_NAMESPACE,
         name=metadata.name,
         content=_content(template.spec.spec, template.unknown_fields, path="spec.spec"),
-        has_config=bool(template.spec.spec.devices.config),
     )
 
 

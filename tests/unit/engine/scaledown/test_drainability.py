@@ -131,6 +131,7 @@ CASES = {
     "leader-only": ("pods", labelled(f"{LWS}/name", **{f"{LWS}/size": "1"})),
     "job-set": ("GangMember", labelled("jobset.sigs.k8s.io/jobset-name")),
     "kueue-pod-group": ("GangMember", labelled("kueue.x-k8s.io/pod-group-name")),
+    "kueue-annotated-group": ("GangMember", annotated({"kueue.x-k8s.io/pod-group-name": "g"})),
     "gang": ("GangMember", annotated(IN_JOB | SAFE), pod_group(2)),
     "gang-of-one": ("pods", annotated(IN_JOB), pod_group(1)),
     "gang-unknown": ("GangMember", annotated(IN_JOB)),

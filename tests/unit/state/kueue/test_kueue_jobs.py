@@ -312,3 +312,33 @@ def test_group_is_unknown_if_only_another_order_splits_it(read, quota, expected)
     queues = queue("q", {"a": quota, "b": 2}, cohortName="c", flavorFungibility=fungibility)
 
     assert pods_by_state(read(queues, cohort("c", quotas={"a": 4}), group)) == {expected: 2}
+
+
+RAY = {"rayClusterConfig": {"headGroupSpec": {"template": template(1)}}}
+GROUPS = {"leaderWorkerTemplate": {"workerTemplate": template(1)}}
+ELASTIC = {f"{GROUP}/elastic-job": "true"}
+
+
+@pytest.mark.parametrize(
+    ("kind", "spec", "annotations", "is_refused"),
+    [
+        ("RayService", RAY, {}, True),
+        ("RayService", RAY | {"upgradeStrategy": {"type": "None"}}, {}, False),
+        ("RayService", RAY, ELASTIC, False),
+        ("LeaderWorkerSet", GROUPS | {"groupIdentity": "Hash"}, {}, True),
+        ("LeaderWorkerSet", GROUPS | {"groupIdentity": "Ordinal"}, {}, False),
+    ],
+)
+def test_service_that_kueues_webhook_rejects_never_starts(
+    read, kind, spec, annotations, is_refused
+):
+    version = "ray.io/v1" if kind == "RayService" else "leaderworkerset.x-k8s.io/v1"
+    frameworks = ["ray.io/rayservice", "leaderworkerset.x-k8s.io/leaderworkerset", "pod"]
+    value = manifest(version, kind, spec, annotations=annotations)
+
+    decoded = read(
+        configuration(integrations={"frameworks": frameworks}), queue("q", {"a": 4}), value
+    )
+
+    admissions = kueue_decisions(decoded, build_cluster_state(decoded)).admissions()
+    assert {"webhook rejects" in item.reason for item in admissions} == {is_refused}

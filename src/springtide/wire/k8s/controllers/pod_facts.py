@@ -45,6 +45,9 @@ LEADING_ROLES: Final = frozenset(role for row in TABLE for role in row.leading_r
 def operator_facts(metadata: schema.Metadata, owner: Owner | None) -> WorkloadFacts | None:
     """Return the facts of a pod or template, or None if no operator adds to its owner's kind."""
     kind, labels = owner.kind if owner else "", metadata.labels
+    if POD_GROUP_LABEL in metadata.annotations:
+        # Kueue takes a group's name from an annotation too.
+        labels = labels | {POD_GROUP_LABEL: metadata.annotations[POD_GROUP_LABEL]}
     if _TELLING_LABELS.isdisjoint(labels) and kind not in _SERVICE_KINDS:
         # Nearly all pods of a cluster end here.
         return None

@@ -269,8 +269,8 @@
   rules: leader_worker_set.LeaderWorkerSet
   short_names: [lws]
   keys: &leader-worker-set
-    read: [replicas, startupPolicy]
-    harmless: [groupIdentity, groupReplacementPolicy, networkConfig, podTerminationPolicy, rolloutStrategy]
+    read: [replicas, startupPolicy, groupIdentity]
+    harmless: [groupReplacementPolicy, networkConfig, podTerminationPolicy, rolloutStrategy]
     below:
       leaderWorkerTemplate:
         read: [size, leaderTemplate, workerTemplate, volumeClaimTemplates]

@@ -167,8 +167,7 @@ class RayKind(WorkloadKind, frozen=True):
         return ""
 
     def kueue_refusal(self, root: Field) -> tuple[str, str] | None:
-        is_elastic = root[f'metadata.annotations["{_ELASTIC}"]'].value == "true"
-        if root[self.cluster_path]["enableInTreeAutoscaling"].value and not is_elastic:
+        if root[self.cluster_path]["enableInTreeAutoscaling"].value and not _is_elastic(root):
             remedy = f'Turn it off, or set the annotation {_ELASTIC}: "true".'
             return "enableInTreeAutoscaling in a job that is not elastic", remedy
         return None
@@ -394,8 +393,12 @@ class RayService(ClusterOwner, frozen=True):
             return f"KubeRay ignores a running RayService's replicas; scale RayCluster {cluster}"
         return ""
 
-    def kueue_refusal(self, root: Field) -> None:
-        """The rules of Kueue's webhook for this kind are not modelled."""
+    def kueue_refusal(self, root: Field) -> tuple[str, str] | None:
+        """As `validateUpgradeStrategy`: a second cluster would run without quota."""
+        if self.rolls_pods(root) and not _is_elastic(root):
+            remedy = f'Set spec.upgradeStrategy.type to None, or the annotation {_ELASTIC}: "true".'
+            return "zero-downtime upgrades in a service that is not elastic", remedy
+        return super().kueue_refusal(root)
 
     def rolls_pods(self, root: Field) -> bool:
         """As `isZeroDowntimeUpgradeEnabled`, with the operator's default."""
@@ -447,6 +450,10 @@ def _worst_application(applications: Field, time: str) -> OperatorStatus | None:
                 reason, message = f"application {name} is {state}", application["message"].text()
                 return OperatorStatus(phase=phase, reason=reason, message=message, time=time)
     return None
+
+
+def _is_elastic(root: Field) -> bool:
+    return bool(root[f'metadata.annotations["{_ELASTIC}"]'].value == "true")
 
 
 def _completed(group: Field, sidecars: Sequence[Any]) -> Any:

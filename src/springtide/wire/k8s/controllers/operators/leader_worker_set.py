@@ -45,6 +45,11 @@ class LeaderWorkerSet(WorkloadKind, frozen=True):
         text = f"a pod label is likely to be too long. Use at most {len(name) - excess} characters."
         return Caveat("metadata.name", text)
 
+    def kueue_refusal(self, root: Field) -> tuple[str, str] | None:
+        if root["spec.groupIdentity"].value == "Hash":
+            return "the groupIdentity Hash", "Set spec.groupIdentity to Ordinal."
+        return None
+
     def child_spec(
         self, name: str, root: Field, role: WorkloadRole, pod: Field
     ) -> ChildSpec | None:
