@@ -145,10 +145,19 @@ def decode_typed[T](
     try:
         return decoder.decode(raw)
     except msgspec.ValidationError:
-        value = without_nulls(decode_untyped(raw))
+        return _decode_leniently(raw, decoder, path, unknown)
+
+
+def _decode_leniently[T](
+    raw: Raw | bytes, decoder: msgspec.json.Decoder[T], path: str, unknown: list[str] | None
+) -> T:
     # Imported late to keep start-up fast.
     from springtide.wire.k8s.unknown_fields import set_aside  # noqa: PLC0415
 
+    try:
+        value = without_nulls(decode_untyped(raw))
+    except RecursionError as error:
+        raise MalformedObjectError(path, "this is nested too deeply; correct it.") from error
     set_aside(value, decoder.type, unknown)
     try:
         return decoder.decode(msgspec.json.encode(value))

@@ -32,6 +32,7 @@ WELL_KNOWN: Final = (
     runai-scheduler yunikorn kueue.x-k8s.io/admission kueue.x-k8s.io/topology
     kubernetes.io/job-controller
     kueue.x-k8s.io/multikueue kueue.x-k8s.io/provisioning-request kueue-system
+    kueue.x-k8s.io/capacity-buffer
     buffer.x-k8s.io/active-capacity default-queue preemptible non-preemptible
     springtide hami-device-plugin hami-ascend-device-plugin
     privileged baseline restricted latest
