@@ -32,11 +32,11 @@ def test_seed_and_index_determine_the_cluster_and_its_cases():
 def test_seed_without_dra_keeps_the_cases_that_were_measured():
     objects = []
     for index in range(10):
-        cluster, cases = generator.generate(11, index)
+        cluster, cases = generator.generate(1380, index)
         objects += [*cluster.objects, *cluster.late_objects, *cluster.node_groups({})]
         objects += [item.objects() for owner in (cluster, *cases) for item in owner.workloads]
 
-    assert hashlib.sha256(json.dumps(objects).encode()).hexdigest()[:16] == "faf04b2c30f38534"
+    assert hashlib.sha256(json.dumps(objects).encode()).hexdigest()[:16] == "440a1ed9556ccf03"
 
 
 def test_run_has_every_form_and_every_kind_of_claim(generated):

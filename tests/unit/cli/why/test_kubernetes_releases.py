@@ -47,7 +47,7 @@ def outcome(reports, cluster, manifests):
 
 @pytest.mark.parametrize(
     ("versions", "expected"),
-    [([NEW], "yes"), ([PREVIOUS, NEW], "yes"), ([PREVIOUS], "no"), (["kwok-v0.8"], "incomplete")],
+    [([NEW], "yes"), ([PREVIOUS, NEW], "yes"), ([PREVIOUS], "no"), (["kwok-v0.8"], "yes")],
 )
 def test_recreate_of_a_stateful_set_needs_1_38(reports, versions, expected):
     cluster = [node_of(version, f"n{index}") for index, version in enumerate(versions)]
@@ -55,7 +55,7 @@ def test_recreate_of_a_stateful_set_needs_1_38(reports, versions, expected):
     result, text = outcome(reports, cluster, [service(kind="StatefulSet", updateStrategy=RECREATE)])
 
     assert result == expected
-    assert ("Recreate needs Kubernetes 1.38" in text) == (expected != "yes")
+    assert ("Recreate needs Kubernetes 1.38" in text) == (NEW not in versions)
     assert outcome(reports, cluster, [service(kind="StatefulSet")])[0] == "yes"
 
 

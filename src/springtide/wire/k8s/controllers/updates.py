@@ -126,7 +126,8 @@ class Updates:
             remedy = "use RollingUpdate, or ask the API server with --server-dry-run"
             self._rejections.setdefault(entry.key.label, f"{strategy.path}: {reason}; {remedy}")
         else:
-            caveats.append(Caveat(strategy.path, f"{reason}. Add the nodes with their status."))
+            # A description of a cluster stands for any release, as it does for a manifest's fields.
+            caveats.append(Caveat(strategy.path, f"{reason}.", is_blocking=False))
 
     def _roll_out(
         self,
