@@ -138,8 +138,12 @@ class Informer[T]:
                     await self.sync()
                 await (self._await_poll() if self.is_polling else self._watch())
             except ClusterError as error:
-                if self._must_poll(error):
-                    self.is_polling = True
+                if self._is_first_watch_forbidden(error):
+                    if self._is_interrupted:
+                        # The server may be starting. A list that succeeds shows that it has started.
+                        self._last_version = ""
+                    else:
+                        self.is_polling = True
                     continue
                 if self._needs_relist(error):
                     self._last_version = ""
@@ -151,7 +155,7 @@ class Informer[T]:
         await self._list_served()
         self._list_s = self._timing.clock.monotonic_s() - started_s
 
-    def _must_poll(self, error: ClusterError) -> bool:
+    def _is_first_watch_forbidden(self, error: ClusterError) -> bool:
         """Only the first watch tells: an API server that is starting forbids everything for a moment."""
         is_forbidden = isinstance(error, ForbiddenError) and not isinstance(
             error, UnauthorizedError

@@ -619,6 +619,20 @@ def test_user_who_may_not_watch_polls_and_is_told(wait, monkeypatch):
     assert "You may not watch pods" in wait.err
 
 
+def test_server_that_restarts_during_the_first_watch_denies_no_right(wait):
+    replies = [ApiReply(status=500), FORBIDDEN]
+
+    def restarting(request):
+        is_watch = "watch" in request.query and request.path.endswith("/pods")
+        return replies.pop(0) if is_watch and replies else None
+
+    wait.api.guard = restarting
+    wait.put(JOB, PENDING)
+    assert wait.run("job/w", script=starts_later(wait)) == 0
+    assert not replies
+    assert "You may not watch" not in wait.err
+
+
 def test_user_without_any_right_is_denied(wait):
     wait.api.guard = lambda _: FORBIDDEN
     assert wait.run("job/w") == 4
