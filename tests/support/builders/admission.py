@@ -208,7 +208,7 @@ CASES = {
     "quota-defaults-exceed": _Case(
         "exceeded quota", spec(), (quota({"cpu": "1m"}), limit_range(default=_CPU))
     ),
-    "quota-pod-level": _Case("", spec(resources={"requests": _CPU}), (quota({"memory": "9Gi"}),)),
+    "quota-pod-level": _Case("", spec(resources={"requests": _CPU}), (quota({"cpu": 9}),)),
     "quota-other-scope": _Case("", spec(), (quota({"cpu": 9}, scopes=["Terminating"]),)),
     "priority": _Case("", spec(priorityClassName="urgent")),
     "priority-missing": _Case(
