@@ -64,6 +64,23 @@ def test_sidecar_outlasts_a_missing_role_sets_the_cost_and_drains_its_deleted_po
         assert sidecar.process.wait(30) == 0
 
 
+def test_delay_holds_a_pod_that_is_not_deleted_even_after_the_sidecars_sigterm(plane, tmp_path):
+    create_pod(plane, "chat")
+    with (
+        ThreadPoolExecutor() as pool,
+        light_process("chat", str(plane.kubeconfig("admin")), tmp_path) as sidecar,
+    ):
+        delayed = pool.submit(sidecar.get, f"{HOOK}&delay=8")
+        consistently(delayed.done, lambda is_done: not is_done, for_s=2)
+        assert "not being deleted" in sidecar.get(f"{HOOK}&own=true")
+        sidecar.process.terminate()
+        consistently(delayed.done, lambda is_done: not is_done, for_s=2)
+
+        assert "not being deleted" in delayed.result()
+        assert sidecar.drains == 0
+        assert sidecar.process.wait(30) == 0
+
+
 def test_sidecar_without_credentials_serves_until_sigterm(tmp_path):
     with light_process("chat", str(tmp_path / "missing"), tmp_path) as sidecar:
         eventually(sidecar.log.read_text, lambda text: "no usable token" in text)

@@ -102,6 +102,27 @@ def test_sleep_of_a_created_workload_is_replaced_and_stays_the_least_wait(worklo
     assert seconds_until_gone(workload) >= SLEEP_S
 
 
+@pytest.mark.parametrize("has_sleep", [True, False])
+def test_replaced_sleep_holds_when_the_kubelet_stops_a_pod_that_is_not_deleted(workload, has_sleep):
+    """A failed liveness probe runs the hook as a node's shutdown does."""
+    folder = f"/run/{workload.name}"
+    probe = {"exec": {"command": ["sh", "-c", "! rm /faults/hung"]}}
+    probe |= {"periodSeconds": 1, "timeoutSeconds": 10, "failureThreshold": 1}
+    lifecycle = {"preStop": {"sleep": {"seconds": 25}}} if has_sleep else {}
+    service, body = chart(workload, livenessProbe=probe, lifecycle=lifecycle)
+    pod = body["spec"]["template"]["spec"]
+    pod["volumes"].append({"name": "f", "hostPath": {"path": folder, "type": "DirectoryOrCreate"}})
+    pod["containers"][0]["volumeMounts"].append({"name": "f", "mountPath": "/faults"})
+    start(workload, [service, body])
+    wait_for_sidecar(workload)
+    start_s = time.monotonic()
+
+    workload.cluster.node.sandbox.write(f"{folder}/hung", "")
+
+    eventually(workload.pods, lambda pods: "'terminated'" in str(pods), timeout_s=90)
+    assert (time.monotonic() - start_s >= 25) is has_sleep
+
+
 def test_replaced_sleep_passes_server_side_apply(workload):
     objects = chart(workload, lifecycle={"preStop": {"exec": {"command": ["sleep", "5"]}}})
 

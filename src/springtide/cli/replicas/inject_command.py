@@ -112,7 +112,7 @@ def _check_load(
 @click.option(
     "--drain-timeout",
     type=WholeSecondsParam(DRAIN_S_MIN, DRAIN_S_MAX),
-    show_default="15m",
+    show_default="15m, or 30s if an update stops all pods",
     help="How long a deleted pod waits for its work. This is added to its grace period.",
 )
 @click.option(

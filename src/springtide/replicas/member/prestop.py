@@ -214,7 +214,9 @@ class PreStopHook:
             calls_drain = is_deleted is None and wants_exit
             await self._wait_for_work(wait, calls_drain=calls_drain, wait_s_min=0)
             return DRAINED
-        # 4. The pod stays: a container restarts, or the caller is not the kubelet.
+        # 4. The pod is not deleted: a container restarts, the kubelet evicts the pod or shuts down,
+        # or the caller is not the kubelet. The delay stands for a `sleep`, which held then too.
+        await asyncio.sleep(wait.delay_s)
         return NOT_DELETED
 
     async def _read_deletion(self) -> bool | None:

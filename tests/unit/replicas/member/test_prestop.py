@@ -48,6 +48,22 @@ async def test_pod_that_stays_is_not_drained(address):
         assert not hook.exit_requested.is_set()
 
 
+@pytest.mark.parametrize("query", [{}, {"until": "proxies"}])
+async def test_delay_holds_for_a_pod_that_is_not_deleted_and_drains_nothing(query):
+    async with serving() as (member, _, hook):
+        results = await asyncio.gather(call(hook, delay="25", **query), call(hook, **query))
+        assert list(results) == [(NOT_DELETED, 25), (NOT_DELETED, 0)]
+        await asyncio.sleep(130)
+        assert member.labels == SERVING
+
+
+async def test_time_in_which_the_pod_could_not_be_read_counts_towards_the_delay():
+    async with serving() as (_, pod, hook):
+        pod.error = DENIED
+        set_later(10, pod, error=None)
+        assert await call(hook, delay="25") == (NOT_DELETED, 25)
+
+
 async def test_call_with_a_credential_drains_a_pod_that_stays_on_the_round_schedule():
     async with serving() as (member, _, hook):
         member.holds_state = False
@@ -194,7 +210,7 @@ async def test_delay_waits_for_late_state_and_holds_back_no_other_hook():
 
 async def test_hook_until_proxies_stops_the_member_and_leaves_its_state():
     async with serving() as (member, pod, hook):
-        assert await call(hook, until="proxies", delay="20") == (NOT_DELETED, 0)
+        assert await call(hook, until="proxies") == (NOT_DELETED, 0)
         pod.is_deleted = True
         assert await call(hook, until="proxies") == (DRAINED, 5)
         assert (member.labels, member.controller.snapshot().is_stopping) == (MOVING, True)

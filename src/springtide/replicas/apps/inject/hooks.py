@@ -34,10 +34,11 @@ _UNIT_S: Final = {"": 1, "s": 1, "m": 60, "h": 3600}
 class HookPlan(msgspec.Struct, kw_only=True):
     """`queries` has the parameters of a container's hook besides its timeout.
 
-    The hooks of the `signalled` containers also send SIGTERM.
+    The hooks of the `signalled` containers also send SIGTERM. `delay_s` is the longest `sleep`.
     """
 
     timeout_s_min: int = 0
+    delay_s: int = 0
     queries: dict[str, str] = {}
     signalled: list[str] = []
     notes: list[str] = []
@@ -74,6 +75,7 @@ def plan_hooks(chart: Chart, drain_s: int, *, is_default: bool, has_proxy: bool)
                 f"The hook of {name} also sends SIGTERM, which its script may hold back."
             )
         plan.queries[name] = query
+        plan.delay_s = max(plan.delay_s, delay_s)
         plan.timeout_s_min = min(max(plan.timeout_s_min, delay_s + rest_s), int(DRAIN_S_MAX))
     return plan
 

@@ -14,7 +14,7 @@ from springtide.replicas.apps.inject.choice import choose_workload
 from springtide.replicas.apps.inject.mends import mend
 from springtide.replicas.apps.inject.modes import OBSERVING, SidecarSetup, full_mode, light_mode
 from springtide.replicas.apps.inject.next_steps import NextStep, next_steps
-from springtide.replicas.apps.inject.outages import check_outage
+from springtide.replicas.apps.inject.outages import ORDINARY_STOP_S, update_stops_all_pods
 from springtide.replicas.apps.inject.patches import apply_patches
 from springtide.replicas.apps.inject.port_names import with_named_targets
 from springtide.replicas.apps.inject.proxy_ports import ProxyPlan, plan_proxy
@@ -118,6 +118,10 @@ def _inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     )
     # 3. Check what will be printed.
     result = chart.with_workload(workload)
+    # Only now is the strategy known, because a patch may change it.
+    if not is_set and update_stops_all_pods(result, workload, setup):
+        drain_s = max(ORDINARY_STOP_S, plan.delay_s, setup.drain_s_min)
+        return _inject_with_short_drain(manifests, request, drain_s)
     steps: tuple[NextStep, ...] = ()
     if request.leader_scales:
         result = _with_objects(result, earlier, added)
@@ -130,7 +134,6 @@ def _inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
         *check_servers(chart, request),
         *account.findings(),
         *check_injection(result, setup, request),
-        *check_outage(result, workload, setup),
         *check_resources(chart, result, options.container),
         *_lint(result, setup, options),
     ]
@@ -165,6 +168,17 @@ def _inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
         warnings=setup.warnings,
         steps=steps,
     )
+
+
+def _inject_with_short_drain(
+    manifests: Sequence[Manifest], request: InjectRequest, drain_s: int
+) -> Injection:
+    """Inject for a workload whose drain is an outage, as if the user had asked for `drain_s`."""
+    injection = _inject(manifests, replace(request, drain_s=drain_s))
+    note = (
+        f"No pod may be left to serve during an update, so --drain-timeout defaults to {drain_s}s."
+    )
+    return replace(injection, notes=(*injection.notes, note))
 
 
 def _accounts(documents: Sequence[Document]) -> list[Document]:
@@ -259,6 +273,10 @@ def _patch(
         *([] if account.is_created else ["ServiceAccount"]),
         *([] if account.has_role else ["Role", "RoleBinding"]),
     )
+    queries = dict(plan.queries)
+    if choices.is_light and plan.delay_s:
+        # A light sidecar exits on SIGTERM, which could come before the application's hook calls.
+        queries[choices.container] = f"&delay={plan.delay_s}"
     choices = replace(
         choices,
         service_account=account.name or "default",
@@ -267,7 +285,7 @@ def _patch(
         has_private_token=account.is_private,
         turns_token_off=account.turns_token_off,
         metrics_port=container.port_name(pod, choices.metrics_number),
-        hook_queries=plan.queries,
+        hook_queries=queries,
         # The application keeps its own time to exit, even after a hook that has timed out.
         stop_s=hooks.own_grace_s(pod),
         grace_s_min=max(choices.grace_s_min, plan.timeout_s_min) + hooks.own_grace_s(pod),

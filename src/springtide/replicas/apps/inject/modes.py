@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 from hashlib import sha256
+from math import ceil
 from typing import Final
 
 import msgspec
@@ -28,6 +29,7 @@ from springtide.replicas.model.behavior import ControllerMode
 from springtide.replicas.model.limits import DRAIN_S_MAX
 from springtide.replicas.model.settings import ReplicaSettings
 from springtide.replicas.model.workload import WorkloadIdentity
+from springtide.replicas.wire.config.lint import least_stop_grace_ms
 from springtide.replicas.wire.config.member import (
     ApplicationEntry,
     application_from_flags,
@@ -54,7 +56,7 @@ _PATCHED_MOUNTS: Final = "spec.template.spec.containers.*.volumeMounts.*.mountPa
 
 
 class SidecarSetup(msgspec.Struct, frozen=True, kw_only=True):
-    """`options.grace_s_min` is the time for the drain alone."""
+    """`options.grace_s_min` is the time for the drain alone. Its schedule needs `drain_s_min`."""
 
     settings: ReplicaSettings
     options: ManifestOptions
@@ -66,6 +68,7 @@ class SidecarSetup(msgspec.Struct, frozen=True, kw_only=True):
     annotations: Document = {}
     objects: tuple[Document, ...] = ()
     warnings: tuple[str, ...] = ()
+    drain_s_min: int = 0
 
 
 def light_mode(chart: Chart, request: InjectRequest) -> SidecarSetup:
@@ -157,6 +160,7 @@ def full_mode(chart: Chart, request: InjectRequest, written: Manifest) -> Sideca
         annotations=annotations,
         objects=(config_map,),
         warnings=(*config.warning_lines, *warnings),
+        drain_s_min=ceil(least_stop_grace_ms(config.document, origin) / 1000),
     )
 
 

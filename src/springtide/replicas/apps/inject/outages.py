@@ -1,58 +1,29 @@
-"""Warns where an update deletes all pods at once, so that none serves during their drain."""
+"""Finds the workloads whose update deletes all pods at once, so that their drain is an outage."""
 
-from collections.abc import Iterator
 from typing import Final
 
-from springtide.replicas.apps.inject.hooks import hook_timeout_s
 from springtide.replicas.apps.inject.modes import SidecarSetup
 from springtide.replicas.apps.manifests.chart import Chart
-from springtide.replicas.apps.manifests.finding import LintFinding, LintRule
 from springtide.replicas.apps.manifests.options import Document
 from springtide.replicas.wire.keda_schema import ScaledObject
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.rollouts import max_unavailable
 
-_ORDINARY_STOP_S: Final = 30
+ORDINARY_STOP_S: Final = 30
 """Kubernetes' default grace period, which a pod may take without the sidecar too."""
 
 
-def check_outage(chart: Chart, workload: Document, setup: SidecarSetup) -> Iterator[LintFinding]:
-    """`chart` has `workload`, as it is printed."""
-    if setup.options.grace_s_min <= _ORDINARY_STOP_S:
-        return
-    replicas = _fewest_replicas(chart, setup)
-    if chart.kind == "StatefulSet" and chart.target.value.spec.update_strategy.type == "Recreate":
-        if not setup.options.is_light:
-            return  # That is an error, which the checks of the workload report.
-        field = "updateStrategy"
-        cause = "Recreate starts the new pods only after the drain"
-        remedy = "use RollingUpdate"
-    elif chart.kind == "StatefulSet":
-        if replicas > 1:
-            return
-        field = "replicas"
-        cause = "with one pod, an update starts the new one only after the drain"
-        remedy = "keep at least two pods"
-    elif chart.target.value.spec.strategy.type == "Recreate":
-        field = "strategy"
-        cause = "Recreate starts the new pods only after the drain"
-        remedy = "use RollingUpdate"
-    elif _deletes_all_at_once(workload, replicas):
-        # A terminating pod counts against no surge, so the new one is created at once.
-        field = "strategy"
-        cause = (
-            f"at a count of {replicas}, an update deletes every pod at once, and a new one that "
-            "needs an old one's device or volume starts only after the drain"
-        )
-        remedy = "keep more pods than maxUnavailable"
-    else:
-        return
-    reason = (
-        f"{cause}, so no pod is ready for up to {hook_timeout_s(chart.pod)} s and the time to "
-        f"restart; shorten that with --drain-timeout={_ORDINARY_STOP_S}s, or {remedy}."
-    )
-    yield chart.warning(LintRule.OUTAGE, ("spec", field), reason)
+def update_stops_all_pods(chart: Chart, workload: Document, setup: SidecarSetup) -> bool:
+    """Return whether no pod may be ready while an update drains the old ones.
+
+    `chart` has `workload`, as it is printed.
+    """
+    spec, replicas = chart.target.value.spec, _fewest_replicas(chart, setup)
+    if chart.kind == "StatefulSet":
+        return spec.update_strategy.type == "Recreate" or replicas == 1
+    # A rolling update creates the new pod at once, but that pod may need the old one's device.
+    return spec.strategy.type == "Recreate" or _deletes_all_at_once(workload, replicas)
 
 
 def _fewest_replicas(chart: Chart, setup: SidecarSetup) -> int:

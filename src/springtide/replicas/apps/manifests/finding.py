@@ -48,7 +48,6 @@ class LintRule(StrEnum):
     SIGNAL = "signal"
     MESH = "mesh"
     PROXY = "proxy"
-    OUTAGE = "outage"
 
 
 class ManifestOutput(StrEnum):

@@ -66,7 +66,7 @@ class ManifestOptions(msgspec.Struct, frozen=True, kw_only=True):
     - `uses_keda`: KEDA applies the count, which it reads from `prometheus`.
     - `scaled_object`: the name of the one that the workload has, since KEDA accepts no second.
     - `without`: the kinds that are not printed.
-    - `hook_queries`: further parameters of an application container's hook.
+    - `hook_queries`: further parameters of a container's hook.
     - `has_private_token`: only the member's container has the account's token.
     - `turns_token_off`: the patch takes the token from the other containers.
     - `leader_scales`: the leading sidecar sets the count, without Prometheus or an autoscaler.

@@ -51,7 +51,8 @@ ADMIN_VOLUME: Final[Document] = {
 
 def build_patch(settings: ReplicaSettings, choices: ManifestOptions) -> Document:
     workload = settings.workload
-    hook = _hook(settings, choices, _port(choices.prestop_port), "&own=true")
+    own_query = "&own=true" + choices.hook_queries.get(choices.container, "")
+    hook = _hook(settings, choices, _port(choices.prestop_port), own_query)
     container = {
         "name": choices.container,
         "env": list(environment(settings, choices)),

@@ -21,6 +21,7 @@ from springtide.wire.validation import FieldPath, format_path
 PROPAGATION_MS: Final = 5_000
 """Time for a label change to reach all members."""
 CLOCK_SKEW_MS: Final = 30_000
+_STOP_GRACE: Final[FieldPath] = ("controller", "stopGrace")
 _PER_MEMBER_QUANTILE: Final = re.compile(r"histogram_quantile\([^,]+,(?!\s*sum\b)")
 
 
@@ -78,18 +79,26 @@ def _lint_windows(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[
             yield path, f"The window covers only one poll; use {pull} or more."
 
 
+def least_stop_grace_ms(document: ReplicasDocument, origin: Origin) -> int:
+    """Return the time that a member without work needs to drain."""
+    start_delay_ms = parse_ms(document.schedule.start_delay, origin, _STOP_GRACE)
+    period_ms = parse_ms(document.schedule.period, origin, _STOP_GRACE)
+    return start_delay_ms + period_ms + _quiet_ms(document, origin)
+
+
+def _quiet_ms(document: ReplicasDocument, origin: Origin) -> int:
+    requests = document.application.requests
+    return 0 if requests is None else requests.quiet_ms(origin)
+
+
 def _lint_stop_grace(document: ReplicasDocument, origin: Origin) -> Iterator[tuple[FieldPath, str]]:
-    grace, requests = document.controller.stop_grace, document.application.requests
-    quiet_ms = 0 if requests is None else requests.quiet_ms(origin)
-    if not grace and not quiet_ms:
+    grace = document.controller.stop_grace
+    if not grace and not _quiet_ms(document, origin):
         return
-    entry = document.schedule
-    path: FieldPath = ("controller", "stopGrace")
-    needed_ms = parse_ms(entry.start_delay, origin, path) + parse_ms(entry.period, origin, path)
-    needed_ms += quiet_ms
-    if parse_ms(grace or "0s", origin, path) < needed_ms:
+    needed_ms = least_stop_grace_ms(document, origin)
+    if parse_ms(grace or "0s", origin, _STOP_GRACE) < needed_ms:
         yield (
-            path,
+            _STOP_GRACE,
             f"A member would be killed before it has drained; use {needed_ms / 1000:g}s or more.",
         )
 

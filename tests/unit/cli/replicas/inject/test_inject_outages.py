@@ -1,4 +1,4 @@
-"""The warning for an update that leaves no pod to serve during the drain."""
+"""The drain of a workload whose update leaves no pod to serve."""
 
 import pytest
 
@@ -15,6 +15,10 @@ def deployment(**spec):
 
 def stateful_set(**spec):
     return deployment(**spec) | {"kind": "StatefulSet"}
+
+
+def grace_s(output):
+    return output.pod["terminationGracePeriodSeconds"]
 
 
 def hpa(minimum):
@@ -45,30 +49,62 @@ def scaled_object(minimum):
     ],
 )
 @pytest.mark.parametrize("option", ["--server vllm", "--proxy"])
-def test_update_without_another_pod_is_named_with_its_time_and_flag(inject, alone, healthy, option):
-    warnings = inject(alone, option).warnings
+def test_update_without_another_pod_drains_briefly_unless_asked(inject, alone, healthy, option):
+    output = inject(alone, option)
 
-    assert "no pod is ready for up to 900 s" in warnings
-    assert "--drain-timeout=30s" in warnings
-    assert "(outage)" not in inject(healthy, option).warnings
-    assert "(outage)" not in inject(alone, f"{option} --drain-timeout=30s").warnings
+    assert grace_s(output) == 30 + 30
+    assert "--drain-timeout defaults to 30s" in output.errors
+    assert inject(output.text, option).text == output.text
+    for other in (inject(healthy, option), inject(alone, f"{option} --drain-timeout=15m")):
+        assert grace_s(other) == 900 + 30
+        assert "defaults to" not in other.errors
+
+
+@pytest.mark.parametrize(("strategy", "drain_s"), [("Recreate", 30), ("RollingUpdate", 1200)])
+def test_own_timeout_of_the_server_lengthens_no_outage(inject, strategy, drain_s):
+    before = workload(server(args=["--shutdown-timeout=1200"]))
+
+    output = inject([merge(before, {"spec": {"strategy": {"type": strategy}}})])
+
+    assert grace_s(output) == drain_s + 30
+
+
+@pytest.mark.parametrize(("sleep_s", "own_s", "timeout_s"), [(25, 30, 30), (100, 120, 105)])
+def test_short_drain_keeps_the_sleep_and_the_time_after_sigterm(inject, sleep_s, own_s, timeout_s):
+    sleeper = server(lifecycle={"preStop": {"sleep": {"seconds": sleep_s}}})
+    before = workload(sleeper, terminationGracePeriodSeconds=own_s)
+
+    output = inject([merge(before, {"spec": {"strategy": {"type": "Recreate"}}})])
+
+    paths = [c["lifecycle"]["preStop"]["httpGet"]["path"] for c in output.pod["containers"]]
+    assert paths == [
+        f"/hpa/prestop?timeout={timeout_s}&delay={sleep_s}",
+        f"/hpa/prestop?timeout={timeout_s}&own=true&delay={sleep_s}",
+    ]
+    assert (grace_s(output), output.warnings) == (timeout_s + own_s, "")
+    assert inject(output.text).text == output.text
+
+
+@pytest.mark.parametrize(("strategy", "drain_s"), [("Recreate", 30), ("RollingUpdate", 900)])
+def test_strategy_is_that_of_the_patched_workload(inject, strategy, drain_s):
+    output = inject([deployment()], patch={"spec": {"strategy": {"type": strategy}}})
+
+    assert grace_s(output) == drain_s + 30
 
 
 @pytest.mark.parametrize(
-    ("args", "option", "time_s"),
-    [([], "--drain-timeout=31s", 31), (["--shutdown-timeout=1200"], "", 1200)],
+    ("minimum", "controller", "stop_grace"),
+    [(1, {}, "65s"), (2, {}, "900s"), (1, {"stopGrace": "10m"}, "10m")],
 )
-def test_time_is_that_of_the_printed_hook(inject, args, option, time_s):
-    output = inject([workload(server(args=args), kind="StatefulSet")], f"--server vllm {option}")
+def test_full_mode_shortens_the_drain_to_what_its_schedule_needs(
+    inject, minimum, controller, stop_grace
+):
+    config = CONFIG | {"replicas": {"min": minimum, "max": 8}, "controller": controller}
 
-    assert f"up to {time_s} s" in output.warnings
+    output = inject([stateful_set()], config=config)
 
-
-@pytest.mark.parametrize("minimum", [1, 2])
-def test_full_mode_takes_the_count_from_its_configuration(inject, minimum):
-    config = CONFIG | {"replicas": {"min": minimum, "max": 8}}
-
-    assert ("(outage)" in inject([stateful_set()], config=config).warnings) is (minimum == 1)
+    assert f'"stopGrace": "{stop_grace}"' in output.only("ConfigMap")["data"]["configuration.json"]
+    assert "stopGrace" not in output.warnings
 
 
 def test_placeholder_in_the_strategy_is_accepted(inject):

@@ -275,5 +275,5 @@ def test_every_rule_is_covered_by_some_test() -> None:
     others = {LintRule.GRACE, LintRule.CONTAINER, LintRule.OBSERVE, LintRule.GATE, LintRule.REACH}
     # The tests of the two commands have these, which need the rest of a chart.
     covered |= {"selector", "service", "network", "server", "cost", "resources", "signal", "mesh"}
-    others |= {LintRule.PROXY, LintRule.OUTAGE}
+    others |= {LintRule.PROXY}
     assert {LintRule(name) for name in covered} | others == set(LintRule)
