@@ -101,7 +101,7 @@ def test_overview_has_the_totals_of_usage_and_ranks_the_findings(page, mixed_url
     )
     expect(findings.nth(6)).to_contain_text(plan["summary"])
     expect(region(page, "Waste")).to_contain_text(
-        f"Removing {len(removal['removable'])} nodes saves {removal['monthlySaving']:,.0f} USD"
+        f"{len(removal['removable'])} removable nodes cost {removal['monthlySaving']:,.0f} USD"
     )
     findings.nth(2).get_by_role("link").click()
     (row,) = rows(page, "Nodes")
@@ -423,7 +423,7 @@ def test_a_cheaper_node_and_the_cost_of_a_rule_are_shown(page, serve, tmp_path):
 
     item = region(page, "Needs attention").get_by_role("listitem")
     expect(item).to_contain_text("Replace 1 node with a cheaper type")
-    expect(item).to_contain_text("saves $11,156 per month")
+    expect(item).to_contain_text("$11,156 less per month at list prices")
     page.get_by_role("link", name="Capacity", exact=True).click()
     assert rows(page, "Cheaper nodes") == [["a-1", "gpu-g5.xlarge", "$15.28 per hour"]]
     ((rule, remedy),) = rows(page, "What each rule costs")

@@ -246,9 +246,12 @@ def test_one_row_states_the_saving_of_a_pool(idle):
 
     report = usage(cordoned, *[cloud_node("a-1", P5, 8)][:idle])
 
-    saving = f"{(1 + idle) * P5_MONTHLY:,.0f} USD per month"
-    assert report["summary"].endswith(f"saves {saving}.")
-    assert sum(f"saving {saving}" in item["remedy"] for item in report["waste"]) == 1
+    cost, saving = ("costs", "cost")[idle], f"{(1 + idle) * P5_MONTHLY:,.0f} USD per month"
+    assert report["summary"].endswith(f"{cost} {saving} at list prices.")
+    assert (
+        sum(f"can go, and {cost} {saving} at list" in item["remedy"] for item in report["waste"])
+        == 1
+    )
 
 
 def test_report_without_waste_says_that_use_was_not_measured():

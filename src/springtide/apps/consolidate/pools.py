@@ -92,6 +92,7 @@ def _saving(
         monthly_saving=round(hourly * HOURS_PER_MONTH, 2),
         unpriced_nodes=prices.count(None),
         prepaid_nodes=len(removed) - len(billed),
+        at_list_prices=any(removals.price_of(name).is_listed for name in billed),
     )
 
 

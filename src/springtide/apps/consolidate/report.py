@@ -59,7 +59,7 @@ class PoolOutcome(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     that are `unpriced_nodes` or `prepaid_nodes`. `held_by` says why their autoscaler leaves them.
     Of the nodes that have free room, most stay for the `reason` that `message` words, and
     `unevaluated_nodes` for lack of input. All are in a reservation if the pool `is_prepaid`.
-    The `waiting` jobs would fit an empty node of the pool.
+    The `waiting` jobs would fit an empty node of the pool. `at_list_prices` is as in the report.
     """
 
     name: str
@@ -76,6 +76,7 @@ class PoolOutcome(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     message: str = ""
     unevaluated_nodes: int = 0
     waiting: tuple[PoolWaiter, ...] = ()
+    at_list_prices: bool = False
 
 
 class ReplacementNode(msgspec.Struct, frozen=True, kw_only=True):
@@ -113,7 +114,8 @@ class ConsolidationReport(msgspec.Struct, frozen=True, kw_only=True, rename="cam
 
     The `replaceable` nodes can follow, one at a time, and are not part of `saving`.
     `monthly_saving` is that of 730 hours. `price_sources` are those of the nodes in any saving.
-    `currency` is empty if the user has set prices.
+    `currency` is empty if the user has set prices. If some savings are `at_list_prices`, they are
+    only what the nodes cost there: a reservation or savings plan that no label shows may cancel them.
     The `reused` nodes are emptied for pending pods along with the removals. They are among the `kept`
     nodes, and save nothing. Nor do prepaid nodes. `pools` has the same result by pool.
     """
@@ -135,6 +137,7 @@ class ConsolidationReport(msgspec.Struct, frozen=True, kw_only=True, rename="cam
     currency: str = ""
     reused: tuple[ReusedNode, ...] = ()
     pools: tuple[PoolOutcome, ...] = ()
+    at_list_prices: bool = False
 
 
 def known_saving(removable: Sequence[NodeOutcome], added: Sequence[ReplacementNode]) -> float:

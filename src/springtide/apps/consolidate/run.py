@@ -83,7 +83,7 @@ def _report(
         replaced = replacement.replace_nodes(before, simulator, groups, remaining_s, hold_of)
         if remaining_s() <= 0:
             search_notes.append(
-                "The search for cheaper nodes reached its time limit; a longer --optimize-timeout may save more."
+                "The search for cheaper nodes reached its time limit; a longer --optimize-timeout may find more."
             )
         return replaced
 
@@ -107,14 +107,15 @@ def _report(
     costs = rule_costs(further, cluster, node_prices)
     removable = tuple(outcomes[name] for name in result.removed)
     billed = [node for node in removable if not node.is_prepaid]
-    least = known_saving(removable, added)
-    saving = least if all(node.price is not None for node in billed) else None
+    is_priced = all(node.price is not None for node in billed)
+    saving = known_saving(removable, added) if is_priced else None
     removed = [(node.group, node_prices[node.name]) for node in billed]
     priced = (
         *result.removed,
         *further.cheaper,
         *(name for cost in costs for name in cost.nodes),
     )
+    at_list_prices = any(node_prices[node.name].is_listed for node in (*billed, *replaceable))
     left = without_server(marks_on_nodes(decoded), decoded, removals.now_s).items()
     notes = (
         *(f"{mark.describe(names)} {REMEDY}." for mark, names in left if mark.effect),
@@ -123,7 +124,7 @@ def _report(
         *search_notes,
         *([_CUT_SHORT] if further.is_cut_short else []),
         *prices.notes(),
-        *explain_unknown("To see the whole saving, give a price for group", removed),
+        *explain_unknown("To see the whole sum, give a price for group", removed),
         *prices.explain_groups("The comparison leaves out group", left_out),
     )
     outcome = evaluation.conclude(
@@ -134,9 +135,9 @@ def _report(
     )
     return ConsolidationReport(
         summary=_summary(result, _example(result, cluster, costs))
-        + (_saves(saving, least, prices.currency) if billed else "")
+        + _money(removable, added, prices.currency, at_list_prices=at_list_prices)
         + _prepaid(removable, prices.currency)
-        + _then(replaceable, prices.currency)
+        + _then(replaceable, prices.currency, at_list_prices=at_list_prices)
         + pending.summary,
         reused=pending.nodes,
         saving=saving,
@@ -151,6 +152,7 @@ def _report(
         input=outcome.input,
         monthly_saving=None if saving is None else round(saving * HOURS_PER_MONTH, 2),
         currency=prices.currency,
+        at_list_prices=at_list_prices,
         price_sources=price_sources(
             (
                 *(node_prices[name] for name in priced),
@@ -223,10 +225,29 @@ def _summary(result: Consolidation, example: str) -> str:
     return f"{text}."
 
 
-def _saves(saving: float | None, least: float, currency: str) -> str:
-    if saving is not None:
-        return f" This saves {format_hourly(saving, currency)}."
-    return f" This saves at least {format_hourly(least, currency)}." if least > 0 else ""
+def _money(
+    removable: Sequence[NodeOutcome],
+    added: Sequence[ReplacementNode],
+    currency: str,
+    *,
+    at_list_prices: bool,
+) -> str:
+    """Say what the removals save, or only what the nodes cost if the prices are not the user's."""
+    billed = [node for node in removable if not node.is_prepaid]
+    least = known_saving(removable, added)
+    is_partial = any(node.price is None for node in billed)
+    if not billed or (is_partial and least <= 0):
+        return ""
+    amount = ("at least " if is_partial else "") + format_hourly(least, currency)
+    if not at_list_prices:
+        return f" This saves {amount}."
+    if added:
+        return f" This lowers the list price by {amount}."
+    if len(billed) < len(removable):
+        subject = f"{len(billed)} of the nodes"
+    else:
+        subject = "The node" if len(billed) == 1 else "The nodes"
+    return f" {subject} {'costs' if len(billed) == 1 else 'cost'} {amount} at list prices."
 
 
 def _prepaid(removable: Sequence[NodeOutcome], currency: str) -> str:
@@ -241,11 +262,12 @@ def _prepaid(removable: Sequence[NodeOutcome], currency: str) -> str:
     return f" The reservation of {pluralize(len(prices), 'node')} among them {billed}."
 
 
-def _then(replaceable: Sequence[CheaperNode], currency: str) -> str:
+def _then(replaceable: Sequence[CheaperNode], currency: str, *, at_list_prices: bool) -> str:
     if not replaceable:
         return ""
     saving = format_hourly(sum(node.saving for node in replaceable), currency)
-    return f" Replacing {pluralize(len(replaceable), 'node')} with a cheaper type saves {saving}."
+    verb = "lowers the list price by" if at_list_prices else "saves"
+    return f" Replacing {pluralize(len(replaceable), 'node')} with a cheaper type {verb} {saving}."
 
 
 def _notes(

@@ -43,7 +43,7 @@ _NO_CONCERN: Final = frozenset(
 class AttentionItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """One finding. `link` is the view that has its details, and `price` a cost or saving per month.
 
-    If `is_at_least`, some prices are missing from it.
+    If `is_at_least`, some prices are missing from it. A saving `at_list_prices` may not reach the bill.
     """
 
     severity: Severity
@@ -53,6 +53,7 @@ class AttentionItem(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     link: Mapping[str, str]
     price: float | None = None
     is_at_least: bool = False
+    at_list_prices: bool = False
 
 
 def attention(
@@ -224,6 +225,7 @@ def _removals(
         link={"view": "capacity"},
         price=-round(saving, 2) if saving > 0 else None,
         is_at_least=any(node.price is None and not node.is_prepaid for node in nodes),
+        at_list_prices=report.at_list_prices,
     )
 
 
@@ -239,6 +241,7 @@ def _replacements(
             remedy=_if_complete(report, "Replace one node at a time, after any removals."),
             link={"view": "capacity"},
             price=-round(sum(node.saving for node in nodes) * HOURS_PER_MONTH, 2),
+            at_list_prices=report.at_list_prices,
         )
 
 

@@ -20,9 +20,10 @@ class PoolOutlook(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """What can be done about the idle devices of a `pool`, whose name is empty for nodes in none.
 
     `removable_nodes` and `monthly_saving` are those of `consolidate` for the pool's device nodes.
-    The saving leaves out prepaid nodes, and the `unpriced_nodes`. The `waiting` jobs have a pod that
-    fits no node now, but would fit an empty one of this pool. If the pool `is_prepaid`, its nodes
-    with idle devices are in a reservation.
+    The saving leaves out the `prepaid_nodes` and the `unpriced_nodes`. If it is `at_list_prices`, a
+    commitment that no label shows may cancel it. The `waiting` jobs have a pod that fits no node now,
+    but would fit an empty one of this pool. If the pool `is_prepaid`, its nodes with idle devices are
+    in a reservation.
     """
 
     pool: str
@@ -32,6 +33,8 @@ class PoolOutlook(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     waiting: tuple[PoolWaiter, ...]
     is_prepaid: bool
     advice: str
+    prepaid_nodes: int = 0
+    at_list_prices: bool = False
 
 
 def outlooks_of(report: ConsolidationReport, pools: Iterable[str]) -> tuple[PoolOutlook, ...]:
@@ -78,6 +81,8 @@ def _outlooks(
             waiting=pool.waiting,
             is_prepaid=pool.is_prepaid,
             advice=_advice(pool, currency),
+            prepaid_nodes=pool.prepaid_nodes,
+            at_list_prices=pool.at_list_prices,
         )
         for pool in pools
     )
@@ -107,14 +112,23 @@ def _saving(pool: PoolOutcome, currency: str) -> str:
     if pool.prepaid_nodes:
         text += f" ({pool.prepaid_nodes} prepaid)"
     if pool.monthly_saving > 0:
-        at_least = "at least " if pool.unpriced_nodes else ""
-        text += f", saving {at_least}{format_monthly(pool.monthly_saving, currency)}"
+        text += _money(pool, currency)
     if pool.held_by:
         return f"{text}, but {pool.held_by}."
     text += f"; {_CONSOLIDATE} lists {'it' if pool.removable == 1 else 'them'}."
     if pool.unevaluated_nodes:
         text += f" {pool.unevaluated_nodes} more could not be evaluated."
     return text
+
+
+def _money(pool: PoolOutcome, currency: str) -> str:
+    at_least = "at least " if pool.unpriced_nodes else ""
+    amount = at_least + format_monthly(pool.monthly_saving, currency)
+    if not pool.at_list_prices:
+        return f", saving {amount}"
+    subject = ", and the rest" if pool.prepaid_nodes else ", and"
+    verb = "costs" if pool.removable == 1 else "cost"
+    return f"{subject} {verb} {amount} at list prices"
 
 
 def _waiting(pool: PoolOutcome) -> str:

@@ -101,7 +101,15 @@ def _vetoed(outlook: PoolOutlook, working_node: str) -> PoolOutlook:
     if not (working_node and outlook.removable_nodes):
         return outlook
     advice = f"Before you remove nodes, find out what works on {working_node}."
-    return replace(outlook, removable_nodes=0, monthly_saving=0.0, unpriced_nodes=0, advice=advice)
+    return replace(
+        outlook,
+        removable_nodes=0,
+        monthly_saving=0.0,
+        unpriced_nodes=0,
+        prepaid_nodes=0,
+        at_list_prices=False,
+        advice=advice,
+    )
 
 
 def _with_jobs(item: WasteItem, jobs: tuple[str, ...]) -> WasteItem:
@@ -116,9 +124,13 @@ def _saving(pools: Sequence[PoolOutlook], currency: str) -> str:
     saving = sum(pool.monthly_saving for pool in pools)
     if saving <= 0:
         return ""
-    nodes = pluralize(sum(pool.removable_nodes for pool in pools), "node")
     at_least = "at least " if any(pool.unpriced_nodes for pool in pools) else ""
-    return f"Removing {nodes} saves {at_least}{format_monthly(saving, currency)}."
+    amount = at_least + format_monthly(saving, currency)
+    billed = sum(pool.removable_nodes - pool.prepaid_nodes for pool in pools)
+    if not any(pool.at_list_prices for pool in pools):
+        return f"Removing {pluralize(billed, 'node')} saves {amount}."
+    verb = "costs" if billed == 1 else "cost"
+    return f"{pluralize(billed, 'removable node')} {verb} {amount} at list prices."
 
 
 def _jobs(count: int) -> str:

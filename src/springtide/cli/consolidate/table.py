@@ -53,6 +53,7 @@ def _pools(report: ConsolidationReport, style: TableStyle) -> list[str]:
     if len(pools) <= 1 and _lists_nodes(report, style):
         return []  # The summary has the saving.
     price = f"{report.currency}/MONTH" if report.currency else "PER MONTH"
+    price = f"LIST PRICE {price}" if report.at_list_prices else f"SAVES {price}"
     # The same widths keep the columns of both tables in line.
     name_width = max(len(name) for name in (_POOL_HEADERS[True], *map(_pool_name, pools)))
     count_width = max(len(text) for text in ("REMOVE", *map(_pool_count, pools)))
@@ -63,7 +64,7 @@ def _pools(report: ConsolidationReport, style: TableStyle) -> list[str]:
             for pool in pools
             if pool.has_devices == has_devices
         ]
-        lines += rows_table((title, "REMOVE", f"SAVES {price}"), rows, style, colour="green")
+        lines += rows_table((title, "REMOVE", price), rows, style, colour="green")
     return lines
 
 
@@ -121,7 +122,7 @@ def _moves(report: ConsolidationReport, style: TableStyle) -> list[str]:
 
 def _replaceable(report: ConsolidationReport, style: TableStyle) -> list[str]:
     rows = [(node.name, node.new_group, format_price(node.saving)) for node in report.replaceable]
-    headers = "REPLACE", "WITH", f"SAVES {price_header(report.currency)}"
+    headers = "REPLACE", "WITH", f"CHEAPER BY {price_header(report.currency)}"
     style = style if style.is_wide else replace(style, limit=ALIKE_MAX)
     return rows_table(headers, rows, style, colour="green")
 

@@ -45,11 +45,15 @@ _ADD_GROUP: Final = "Set groups[].price in a NodeGroups file, or add the group t
 
 
 class Price(msgspec.Struct, frozen=True):
-    """An `hourly` price and its `source`. If it is None, `source` says why, and `remedy` what to do."""
+    """An `hourly` price and its `source`. If it is None, `source` says why, and `remedy` what to do.
+
+    A price that `is_listed` is the cloud's. The user may pay another, or have paid in advance.
+    """
 
     hourly: float | None
     source: str
     remedy: str = ""
+    is_listed: bool = False
 
 
 NO_TYPE: Final = Price(None, "the instance type is unknown", _ADD_GROUP)
@@ -194,7 +198,7 @@ class PriceList:
             return Price(None, "its nodes differ in price", _ADD_GROUP)
         # The cloud picks the zone, so a plan cannot count on a cheaper one.
         highest = max(prices, key=lambda price: price.hourly or 0.0)
-        return Price(highest.hourly, f"{highest.source} (the highest in a new node's group)")
+        return replace(highest, source=f"{highest.source} (the highest in a new node's group)")
 
     def _type_price(self, node: Node, group: NodeGroup | None) -> Price:
         labels, settings = node.labels, self._settings
@@ -284,7 +288,7 @@ def _price_in_region(name: str, region: str) -> Price:
     source = f"{title} on-demand list prices in USD for {listed.region} on {listed.date}"
     if region not in {"", listed.region}:
         source += f" (the nodes are in {region}, where they may differ)"
-    return Price(hourly, source)
+    return Price(hourly, source, is_listed=True)
 
 
 def _discounted(price: Price, percent: float, scope: str) -> Price:

@@ -230,12 +230,48 @@ def test_consolidate_has_the_saving_at_list_prices(report):
     assert "AWS on-demand list prices" in result["priceSources"][0]
 
 
+@pytest.mark.parametrize(
+    ("rows", "flags", "at_list_prices"),
+    [
+        ((), (), True),
+        (("p5.48xlarge,40",), (), True),
+        (("g5.2xlarge,1",), (), False),
+        ((), ("--discount", "20"), False),
+    ],
+    ids=["no prices", "prices of other nodes", "own price", "discount"],
+)
+@pytest.mark.parametrize("command", ["consolidate", "usage"])
+def test_only_the_users_price_of_a_node_is_said_to_be_saved(
+    report, price_file, command, rows, flags, at_list_prices
+):
+    if rows:
+        flags = price_file("instance_type,price", *rows)
+
+    result = report(command, [*pool(is_busy=False), *pool("busy")], *flags)
+
+    assert ("at list prices" in result["summary"]) is at_list_prices
+    assert (" saves " in result["summary"]) is not at_list_prices
+    assert result["pools"][0]["atListPrices"] is at_list_prices
+
+
+def test_list_price_of_the_removable_nodes_leaves_out_a_reserved_one(report):
+    reserved = node("paid", {EKS_POOL: "gpu", KARPENTER_CAPACITY_TYPE: "reserved"}, gpus=1)
+    cluster = [*pool(is_busy=False), reserved, *pool("busy")]
+
+    consolidation, usage = report("consolidate", cluster), report("usage", cluster)
+
+    monthly = f"{730 * G5:,.0f} USD per month at list prices"
+    assert f"1 of the nodes costs {G5:.2f} USD per hour" in consolidation["summary"]
+    assert usage["summary"].endswith(f"1 removable node costs {monthly}.")
+    assert f"can go (1 prepaid), and the rest cost {monthly};" in usage["pools"][0]["advice"]
+
+
 def test_consolidate_saves_at_least_the_known_prices_if_a_removed_node_is_spot(report):
     cluster = [*pool(is_busy=False), *pool("spot", labels=SPOT, is_busy=False), *pool("busy")]
     result = report("consolidate", cluster)
     assert [entry["price"] for entry in result["removable"]] == [G5, None]
     assert (result["saving"], result["monthlySaving"]) == (None, None)
-    assert f"This saves at least {G5:.2f} USD per hour" in result["summary"]
+    assert f"The nodes cost at least {G5:.2f} USD per hour" in result["summary"]
     assert "give a price for group spot: spot capacity" in notes(result)
 
 

@@ -108,7 +108,7 @@ function headroom(report) {
 }
 
 /** The first table of `consolidate`: the groups with devices, and then the others. */
-function groupSavings(pools) {
+function groupSavings({ pools, atListPrices }) {
   const count = ({ removable, nodes, added }) =>
     `${number(removable)} of ${number(nodes)}${added ? `, add ${number(added)}` : ""}`;
   const saving = ({ monthlySaving, unpricedNodes, prepaidNodes }) =>
@@ -116,12 +116,13 @@ function groupSavings(pools) {
     (prepaidNodes ? ` (${number(prepaidNodes)} prepaid)` : "");
   const changing = pools.filter((each) => each.removable || each.added);
   const rows = changing.toSorted((a, b) => b.hasDevices - a.hasDevices);
+  const title = atListPrices ? "List price per month" : "Saves per month";
   const columns = {
     Group: {
       show: (each) => [each.name || "No group", !each.hasDevices && [" ", h("small", null, "CPU")]],
     },
     Remove: { value: (each) => each.removable, show: count },
-    "Saves per month": { value: (each) => each.monthlySaving, show: saving },
+    [title]: { value: (each) => each.monthlySaving, show: saving },
   };
   return table("Groups to scale down", rows, columns, { size: 20 });
 }
@@ -150,7 +151,7 @@ function consolidation(report) {
   const cheaper = {
     Replace: (node) => node.name,
     With: (node) => node.newGroup,
-    Saves: (node) => hourly(node.saving),
+    "Cheaper by": (node) => hourly(node.saving),
   };
   const rules = {
     Rule: ({ reason, nodes, monthlyCost, unpricedNodes }) =>
@@ -163,7 +164,7 @@ function consolidation(report) {
   const cards = nodeCards("Removable nodes", removable, card);
   return [
     h("p", { class: "lead" }, report.summary),
-    groupSavings(report.pools),
+    groupSavings(report),
     [...holds].map((cause) => h("p", { class: "warning" }, `But ${cause}.`)),
     removable.length > CARDS_MAX
       ? details(`The ${plural(removable.length, "node")} and their moves`, cards)

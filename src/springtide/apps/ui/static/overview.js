@@ -53,21 +53,22 @@ export function overview() {
   ];
 }
 
+/** A negative price is a saving, which only the user's own prices can promise. */
+function priceText({ price, isAtLeast, atListPrices }) {
+  const amount = atLeast(Math.abs(price), isAtLeast, 0);
+  if (price > 0) return `costs ${amount} per month`;
+  return atListPrices ? `${amount} less per month at list prices` : `saves ${amount} per month`;
+}
+
 function attention(items) {
   const isUpdating = data.isSwitching || data.status.updating.length > 0;
-  const item = ({ severity, title, detail, remedy, link, price, isAtLeast }) =>
+  const item = ({ severity, title, detail, remedy, link, price, isAtLeast, atListPrices }) =>
     h(
       "li",
       { class: severity },
       h("i", { role: "img", "aria-label": SEVERITIES[severity] }, severity === "info" ? "i" : "!"),
       h("h3", null, viewLink(link, title)),
-      price
-        ? h(
-            "small",
-            null,
-            `${price < 0 ? "saves" : "costs"} ${atLeast(Math.abs(price), isAtLeast, 0)} per month`,
-          )
-        : null,
+      price ? h("small", null, priceText({ price, isAtLeast, atListPrices })) : null,
       h("p", { class: "muted clamped", title: detail }, detail),
       remedy && h("p", { class: "remedy clamped", title: remedy }, withCode(remedy)),
     );

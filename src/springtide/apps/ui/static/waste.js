@@ -74,7 +74,7 @@ export function wasteList({ summary, waste, bill }) {
   return [
     h("p", { class: "lead" }, summary),
     paged("waste", waste, itemList, ITEMS_MAX),
-    waste.length > 0 && !data.hasAdvice && muted("Checking what can be saved…"),
+    waste.length > 0 && !data.hasAdvice && muted("Checking which nodes can go…"),
     unpricedDevices > 0 &&
       muted(
         withCode(
