@@ -41,8 +41,9 @@ rules:
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   - {apiGroups: [batch, batch.volcano.sh], resources: [jobs], verbs: [get, list, watch]}
   - {apiGroups: [jobset.x-k8s.io], resources: [jobsets], verbs: [get, list, watch]}
+  # To tell which pods an update needs.
+  - {apiGroups: [apps], resources: [deployments], verbs: [get, list, watch]}
   # To address an event to an evicted service.
-  - {apiGroups: [apps], resources: [deployments], verbs: [get]}
   - {apiGroups: [leaderworkerset.x-k8s.io], resources: [leaderworkersets], verbs: [get]}
   - {apiGroups: [serving.kserve.io], resources: [inferenceservices], verbs: [get]}
   - {apiGroups: [ray.io], resources: [rayclusters], verbs: [get]}

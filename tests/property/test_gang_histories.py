@@ -18,6 +18,7 @@ from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.gang_policies.stored_records import restore_entries, stored_entries
 from springtide.wire.documents import decode
 from springtide.wire.gang_records import CacheEntry, encode_cache
+from springtide.wire.k8s import update_bounds
 from springtide.wire.source import InputSource
 from tests.support.reference.gang_history import History
 from tests.support.reference.gang_history_dra import FORMS, DraView
@@ -34,8 +35,8 @@ STEP_S_MAX = 60
 class Run:
     """With a `form`, the devices come from DRA, and claims outlast their pods by `lag_s`."""
 
-    def __init__(self, seed, form="", lag_s=0):
-        self.history = History(seed)
+    def __init__(self, seed, form="", lag_s=0, *, is_busy_updating=False):
+        self.history = History(seed, is_busy_updating=is_busy_updating)
         self._dra = DraView(self.history, form, lag_s) if form else None
         self._view = self._dra or self.history
         self.config = CONFIGS[seed % len(CONFIGS)]
@@ -121,6 +122,32 @@ def test_a_history_keeps_the_laws(seed):
     broken = Run(seed).play()
 
     assert not broken, next(iter(broken.values()))
+
+
+@pytest.mark.parametrize("seed", [*range(3), *map(exhaustive, range(3, 100))])
+def test_a_history_with_many_updates_keeps_the_laws(seed):
+    broken = Run(seed, is_busy_updating=True).play()
+
+    assert not broken, next(iter(broken.values()))
+
+
+@pytest.mark.exhaustive
+@pytest.mark.parametrize(
+    ("change", "law"),
+    [
+        ({"replicas": 100}, "an update evicts a gang that it does not need"),
+        ({"max_unavailable": 1}, "an update does not end"),
+    ],
+)
+def test_wrong_bounds_of_an_update_break_its_laws(monkeypatch, change, law):
+    read = update_bounds.update_bounds
+    monkeypatch.setattr(
+        update_bounds,
+        "update_bounds",
+        lambda *args, **kwargs: replace(read(*args, **kwargs), **change),
+    )
+
+    assert any(law in Run(seed, is_busy_updating=True).play() for seed in range(20))
 
 
 @pytest.mark.parametrize("seed", [4, *map(exhaustive, range(5, 24))])

@@ -102,6 +102,12 @@ def decode_cluster(
                 raise
             raise ClusterWideError(str(error), files) from error
     decoder.reader.read(dump.sources)
+    # Only its Deployment tells which pods of an update the gang scheduler evicts for.
+    namespaces = filter(is_namespace, decoder.updating_namespaces)
+    updating = [replace(DEPLOYMENTS, namespace=name) for name in namespaces]
+    if updating := [item for item in updating if item not in resources]:
+        with translate_errors():
+            decoder.reader.read(list_resources(session, updating, reporter).sources)
     denied = tuple(item for item in dump.denied if item not in optional)
     unserved = tuple(item for item in dump.unserved if item not in optional)
     return decoder, replace(dump, sources=(), denied=denied, unserved=unserved)

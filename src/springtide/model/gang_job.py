@@ -18,6 +18,7 @@ from springtide.model.problem import InputProblem
 from springtide.model.queue import Queue
 from springtide.model.team import KueuePods
 from springtide.model.topology import TopologyBlock
+from springtide.model.update import UpdateBounds
 
 PULL_S_MAX: Final = 3600
 """A pull of images that takes longer counts as failed."""
@@ -191,6 +192,7 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     If the scheduler `is_behind_volcano`, no eviction frees a claim for the preemptor.
     `ends_job` tells whether evicting a pod may end its job for good. The replicas of `deployments`
     may be moved. They are by `Job.workload`, and None while they are not known.
+    `update_bounds` has the Deployments that are known, also by `Job.workload`.
     """
 
     config: GangConfig = GangConfig()
@@ -208,6 +210,7 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     ends_job: Callable[[Pod], bool] = _has_no_controller
     kueue: KueuePods = KueuePods()
     deployments: Mapping[str, DeploymentState] | None = {}
+    update_bounds: Mapping[str, UpdateBounds] = {}
 
 
 class MissReason(StrEnum):
@@ -248,7 +251,10 @@ class EvictionReason(StrEnum):
 
 
 class Eviction(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A pod to evict or, if `is_forced`, to delete without a grace period."""
+    """A pod to evict or, if `is_forced`, to delete without a grace period.
+
+    `advice` has sentences on how the preemptor could do without such evictions.
+    """
 
     job: str
     task: Task
@@ -256,6 +262,7 @@ class Eviction(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     message: str
     is_forced: bool = False
     preemptor: str = ""
+    advice: str = ""
 
 
 class WaitReason(StrEnum):
@@ -284,7 +291,7 @@ class Waiting(msgspec.Struct, frozen=True, gc=False):
 
 
 class Blocker(msgspec.Struct, frozen=True, gc=False):
-    """A reservation or a budget without which a job would start, and the way out. Both are clauses."""
+    """A rule, reservation or budget without which a job would start, and the way out, as clauses."""
 
     text: str
     remedy: str

@@ -14,6 +14,7 @@ from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.engine.gang_scheduler.lost_ranks import Loss
 from springtide.engine.gang_scheduler.move_plan import plan_moves
 from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.updates import Updates
 from springtide.model.gang_job import Assignment, CycleResult, EvictionReason, GangInput
 from springtide.model.move import NewMove
 from springtide.policies.gang.registry import policy_for
@@ -33,12 +34,14 @@ class Cycle(NamedTuple):
     """A cycle's decisions, and the places that are `reserved` until their victims have left.
 
     `losses` are those of the running gangs, by job. The `moves` would each start their own gang.
+    `updates` has the pods of rolling updates that evict nothing.
     """
 
     result: CycleResult
     reserved: tuple[Assignment, ...]
     losses: Mapping[str, Loss]
     moves: Sequence[NewMove]
+    updates: Updates
 
 
 def split_nominations(decoded: DecodedInput) -> tuple[DecodedInput, dict[str, str]]:
@@ -98,4 +101,4 @@ def next_cycle(
     gang_input = replace(gang_input, config=config)
     result = scheduler.run_cycle(gang_input, state.tables, state.classifier, now_s=now_s)
     reserved = tuple(chain(*action.reservations.plans.values()))
-    return Cycle(result, reserved, scheduler.history.lost_ranks.losses, moves)
+    return Cycle(result, reserved, scheduler.history.lost_ranks.losses, moves, action.updates)

@@ -21,6 +21,7 @@ class PodForecast(msgspec.Struct, frozen=True, kw_only=True):
     One that `is_promised` its room would not use a new node. Another evicts after `delay_s`.
     If its running gang has lost it, it gets the next free room `first_until_s`.
     Its job would start after the `moves`, which the scheduler makes already if it `is_moving`.
+    One that `is_surplus` is a surge pod that its update does not need.
     """
 
     node: str = ""
@@ -33,6 +34,7 @@ class PodForecast(msgspec.Struct, frozen=True, kw_only=True):
     first_until_s: float = 0
     moves: Sequence[MoveMark] = ()
     is_moving: bool = False
+    is_surplus: bool = False
 
 
 class GangForecast(msgspec.Struct, frozen=True, kw_only=True):

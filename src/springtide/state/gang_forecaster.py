@@ -6,11 +6,13 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.engine.gang_scheduler.updates import SURPLUS
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.gang import GANG_SCHEDULER, PROMISED_REASONS
 from springtide.model.gang_job import GangInput, Job, WaitReason, split_eviction
 from springtide.model.move import DeploymentState, MoveMark
 from springtide.model.pod import Pod
+from springtide.model.problem import InputProblem
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_cycle import (
     EARLIER_QUEUES,
@@ -72,9 +74,19 @@ def forecast_gangs(decoded: DecodedInput, policies: PlacementPolicies) -> GangFo
         moves_replicas=settings.flags.get(MOVE_FLAG, False),
         problems=tuple(
             replace(problem, source=decoded.sources.get(problem.object, ""))
-            for problem in settings.problems
+            for problem in (*settings.problems, *_unread_deployments(gang_input, cycle))
         ),
     )
+
+
+def _unread_deployments(gang_input: GangInput, cycle: Cycle) -> list[InputProblem]:
+    workloads = set()
+    for job in gang_input.jobs:
+        is_waiting = job.key in cycle.result.waiting
+        if is_waiting and any(task.pod.uid in cycle.updates.undecided for task in job.pending):
+            workloads.add(job.workload)
+    message = "it was not read, so no eviction for its update is predicted. Add it to the input."
+    return [InputProblem(source="", object=name, message=message) for name in sorted(workloads)]
 
 
 def _is_rejected(job: Job) -> bool:
@@ -90,6 +102,7 @@ class _Forecaster:
         self._blockers = cycle.result.blockers
         self._losses = cycle.losses
         self._moves = cycle.moves
+        self._surplus = cycle.updates.surplus_uids
         self._begun = [mark for job in gang_input.jobs if (mark := MoveMark.of(job.annotations))]
         self._nominated = cycle.result.nominations
         self._held = set(gang_input.nominations.values())
@@ -130,14 +143,19 @@ class _Forecaster:
                 yield pod.uid, PodForecast(victims=victims, delay_s=delay_s)
             elif waiting and waiting.reason in _ABOUT_ROOM:
                 is_promised = waiting.reason in PROMISED_REASONS and pod.uid in self._nominated
-                loss = self._losses.get(job.key)
+                loss, blocker = self._losses.get(job.key), self._blockers.get(job.key)
+                is_surplus = pod.uid in self._surplus
+                # Its job's reason is about the other pods, whose room is on its way.
+                if is_surplus and waiting.reason in PROMISED_REASONS:
+                    blocker = SURPLUS
                 forecast = PodForecast(
                     wait=waiting.message,
                     is_promised=is_promised,
-                    blocker=self._blockers.get(job.key),
+                    blocker=blocker,
                     first_until_s=loss.until_s if loss else 0,
                     moves=moves,
                     is_moving=bool(begun),
+                    is_surplus=is_surplus,
                 )
                 yield pod.uid, forecast
 

@@ -22,7 +22,7 @@ from springtide.model.config_map import ConfigMap
 from springtide.model.device_profile import DeviceProfile
 from springtide.model.disruption import DisruptionBudget, ScaleDownSettings
 from springtide.model.event import InputEvent
-from springtide.model.gang import GANG_CONFIG_MAP, PodGroup
+from springtide.model.gang import GANG_CONFIG_MAP, GANG_SCHEDULER, VOLCANO_SCHEDULER, PodGroup
 from springtide.model.node import Node
 from springtide.model.node_group import NodeGroup, PriorityRules
 from springtide.model.pod import Pod
@@ -35,7 +35,7 @@ from springtide.model.resource_claims import DraObjects
 from springtide.model.scale_up_status import NodeClaim, ScaleUpStatus
 from springtide.model.storage import StorageObjects
 from springtide.model.topology import HyperNode
-from springtide.model.workload import DaemonSet
+from springtide.model.workload import HASH_LABEL, DaemonSet
 from springtide.wire import configurations, priorities, snapshot_marker, yaml
 from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.custom_resources import GROUP, KINDS, CustomResourceCollector
@@ -318,6 +318,24 @@ class InputDecoder:
         return sorted(
             {e.key.namespace for e in entries if e.key.kind == "Deployment" and not e.uid}
         )
+
+    @property
+    def updating_namespaces(self) -> list[str]:
+        """Return the namespaces in which the gang scheduler has pending pods of an update."""
+        pods, schedulers = self._objects.pods.values(), (GANG_SCHEDULER, VOLCANO_SCHEDULER)
+        unbound = [pod for pod in pods if not pod.node_name]
+        if not any(pod.spec.scheduler_name in schedulers for pod in unbound):
+            return []
+        revisions: dict[tuple[str, str], set[str]] = {}
+        growing = set()
+        for pod in pods:
+            revision = pod.labels.get(HASH_LABEL)
+            if revision and pod.owner and pod.spec.scheduler_name in schedulers:
+                deployment = pod.namespace, pod.owner.name.removesuffix(revision)
+                revisions.setdefault(deployment, set()).add(revision)
+                if not pod.node_name:
+                    growing.add(deployment)
+        return sorted({key[0] for key in growing if len(revisions[key]) > 1})
 
     def start_from(self, watched: ObjectCollector) -> None:
         """Take nodes and pods that are decoded already. Call it before reading any source."""

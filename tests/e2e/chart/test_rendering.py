@@ -205,7 +205,6 @@ def test_the_gang_scheduler_gets_the_rights_for_moves_only_with_the_setting():
 
     assert {rule["resources"][0]: rule["verbs"] for rule in after if rule not in before} == {
         "pods": ["create"],
-        "deployments": ["list", "watch"],
         "replicasets": ["get"],
         "horizontalpodautoscalers": ["list", "watch"],
     }

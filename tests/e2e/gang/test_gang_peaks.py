@@ -145,10 +145,10 @@ def test_a_home_is_kept_while_its_job_has_no_pods_and_across_a_crash(cluster):
     assert "It was evicted for Deployment default/chat." in at_peak
 
 
-def test_doctor_warns_of_a_surge_pod_until_the_deployment_has_none(cluster):
-    assert "maxSurge: 0" in cluster.report("doctor")
+def test_doctor_warns_of_a_surge_pod_only_if_the_update_needs_it(cluster):
+    assert "maxSurge" not in cluster.report("doctor")
 
-    strategy = {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}
+    strategy = {"rollingUpdate": {"maxUnavailable": 0}}
     cluster.patch(f"{DEPLOYMENTS}/chat", {"spec": {"strategy": strategy}})
 
-    assert "maxSurge" not in cluster.report("doctor")
+    assert "maxSurge" in cluster.report("doctor")

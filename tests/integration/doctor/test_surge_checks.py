@@ -30,14 +30,15 @@ def test_default_strategy_on_a_full_cluster_is_reported(options):
     (finding,) = findings(**options)
 
     assert finding.object == "Deployment/default/w"
-    assert "evict the gang default/train (2 pods) for 1 surge pod." in finding.message
-    assert "maxSurge: 0" in finding.remedy
+    assert "evict the gang default/train (2 pods) for the extra pod of maxSurge." in finding.message
+    assert "maxUnavailable: 1" in finding.remedy
 
 
 @pytest.mark.parametrize(
     "options",
     [
         {"strategy": {"rollingUpdate": {"maxSurge": 0, "maxUnavailable": 1}}},
+        {"strategy": {"rollingUpdate": {"maxSurge": 1, "maxUnavailable": 1}}},
         {"strategy": {"rollingUpdate": {"maxSurge": "0%"}}},
         {"strategy": {"type": "Recreate"}},
         {"priority": 1},

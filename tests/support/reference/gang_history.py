@@ -5,6 +5,7 @@ All pods of one history have the same size, so room can be counted in slots.
 """
 
 import random
+from collections import Counter
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from functools import partial
@@ -15,6 +16,8 @@ START_S = 1_800_000_000
 PULL_S = 300
 _IMAGE_BYTES = PULL_S * 50_000_000
 _EVENTS = 16
+_STRATEGIES = ((1, 0), (2, 0), (0, 1), (1, 1), (2, 1), (3, 2))
+"""Pairs of `maxSurge` and `maxUnavailable`."""
 
 
 @dataclass(eq=False)
@@ -22,7 +25,8 @@ class Workload:
     """A Deployment if it `is_service`, and otherwise a Job whose pods form a gang.
 
     A deleted pod leaves after `exit_s`. A Job replaces it `backoff_s` after that, or after the
-    deletion if it `replaces_terminating` pods.
+    deletion if it `replaces_terminating` pods. A Deployment's pod is ready `load_s` after its start,
+    unless its revision is `broken`. `sizes` has the count of each revision's ReplicaSet.
     """
 
     name: str
@@ -37,7 +41,12 @@ class Workload:
     is_suspended: bool = False
     is_gated: bool = False
     revision: int = 0
-    surge: int = 0
+    surge: int = 1
+    unavailable: int = 0
+    load_s: int = 0
+    broken: set[int] = field(default_factory=set)
+    sizes: dict[int, int] = field(default_factory=dict)
+    scaled_to: int = 0
     resumes_s: int = 0
 
 
@@ -52,10 +61,14 @@ class Pod:
     started_s: int = 0
     deleted_s: int = 0
     is_victim: bool = False
+    is_ready: bool = False
 
     @property
     def is_running(self):
         return bool(self.node) and not self.deleted_s
+
+    def become_ready(self):
+        self.is_ready = True
 
     @property
     def deadline_s(self):
@@ -69,10 +82,14 @@ class Node:
 
 
 class History:
-    """`log` has the events so far, for the message of a broken law."""
+    """`log` has the events so far, for the message of a broken law.
 
-    def __init__(self, seed):
+    One that `is_busy_updating` has larger services, and updates them in half of its events.
+    """
+
+    def __init__(self, seed, *, is_busy_updating=False):
         self.rng = rng = random.Random(seed)
+        self._sizes = [2, 3, 4, 5] if is_busy_updating else [0, 0, 1, 1, 2, 3, 5]
         self.now_s, self.log = START_S, []
         self.slots = rng.choice([1, 1, 2])
         self.nodes, self.pods, self.jobs = {}, {}, []
@@ -84,6 +101,10 @@ class History:
             self._submit()
         events = [*[self._scale] * 5, self._drain, self._drain, self._replace, self._update]
         events += [self._submit, self._submit, self._finish, self._suspend, self._resubmit]
+        if is_busy_updating:
+            events += [self._update] * len(events)
+            for service in self.services:
+                service.size = rng.randint(1, 3)
         delay_s = 60
         for _ in range(_EVENTS):
             self._after(delay_s, rng.choice(events))
@@ -112,6 +133,8 @@ class History:
         pod = self.pods[name]
         pod.node, pod.started_s = node, self.now_s
         self.nodes[node].images.add(pod.workload.name)
+        if pod.workload.is_service and pod.revision not in pod.workload.broken:
+            self._after(pod.workload.load_s, pod.become_ready)
         self.note(f"{name} starts on {node}")
 
     def evict(self, name):
@@ -125,7 +148,7 @@ class History:
     def objects(self):
         nodes = [_node(name, node) for name, node in self.nodes.items()]
         pods = [_pod(pod, 8 // self.slots) for pod in self.pods.values()]
-        return [*nodes, *map(_group, self.jobs), *pods]
+        return [*nodes, *map(_group, self.jobs), *map(_deployment, self.services), *pods]
 
     def _after(self, delay_s, action):
         self._timers.append((self.now_s + delay_s, action))
@@ -185,14 +208,20 @@ class History:
 
     def _scale(self):
         service = self.rng.choice(self.services)
-        service.size = self.rng.choice([0, 0, 1, 1, 2, 3, 5])
+        service.size = self.rng.choice(self._sizes)
         self.note(f"{service.name} is scaled to {service.size}")
 
     def _update(self):
         service = self.rng.choice(self.services)
         service.revision += 1
-        service.surge = self.rng.randint(0, 1)
-        self.note(f"{service.name} is updated with a surge of {service.surge}")
+        service.surge, service.unavailable = self.rng.choice(_STRATEGIES)
+        service.load_s = self.rng.choice([0, 30, 400])
+        if is_broken := self.rng.random() < 0.2:
+            service.broken.add(service.revision)
+        self.note(
+            f"{service.name} is updated to {'the broken ' if is_broken else ''}r{service.revision}, "
+            f"with maxSurge {service.surge} and maxUnavailable {service.unavailable}"
+        )
 
     def _drain(self):
         node = self.nodes[self._empty_a_node()]
@@ -236,9 +265,9 @@ class History:
         job.resumes_s = self.now_s + job.backoff_s
         self._after(job.backoff_s, lambda: None)
 
-    def _create(self, workload, rank=0):
+    def _create(self, workload, rank=0, revision=0):
         name = f"{workload.name}-{rank}-{next(self._ids)}"
-        self.pods[name] = Pod(workload, name, rank, workload.revision, self.now_s)
+        self.pods[name] = Pod(workload, name, rank, revision, self.now_s)
 
     def _sync_job(self, job):
         pods = self.pods_of(job)
@@ -252,18 +281,58 @@ class History:
                 self._create(job, rank)
 
     def _sync_service(self, service):
-        """Roll one pod at a time. As in a ReplicaSet, terminating pods do not count."""
-        live = [pod for pod in self.pods_of(service) if not pod.deleted_s]
-        live.sort(key=lambda pod: not pod.node)
-        old = [pod for pod in live if pod.revision != service.revision]
-        new = [pod for pod in live if pod.revision == service.revision]
-        while len(new) > service.size:
-            self._delete(new.pop())
-        needed = service.size - 1 + service.surge - sum(pod.is_running for pod in new)
-        while old and (len(old) > needed or not old[-1].node):
-            self._delete(old.pop())
-        for _ in range(min(service.size + service.surge - len(old), service.size) - len(new)):
-            self._create(service)
+        """Run the Deployment and ReplicaSet controllers until they have nothing left to do."""
+        if service.scaled_to != service.size:
+            _scale_replica_sets(service)
+        before = None
+        while before != service.sizes:
+            before = dict(service.sizes)
+            _roll(service, [pod for pod in self.pods_of(service) if not pod.deleted_s])
+            for revision, size in service.sizes.items():
+                self._sync_replica_set(service, revision, size)
+
+    def _sync_replica_set(self, service, revision, size):
+        """Terminating pods do not count. Pending pods go first, and then unready ones."""
+        pods = [p for p in self.pods_of(service) if p.revision == revision and not p.deleted_s]
+        pods.sort(key=lambda pod: (not pod.node, not pod.is_ready))
+        for pod in pods[size:]:
+            self._delete(pod)
+        for _ in range(size - len(pods)):
+            self._create(service, revision=revision)
+
+
+def _scale_replica_sets(service):
+    """As `scale`: during an update, the ReplicaSets share the replicas and the surge by size."""
+    sizes = {revision: size for revision, size in service.sizes.items() if size}
+    service.scaled_to = service.size
+    if len(sizes) <= 1:
+        service.sizes |= dict.fromkeys(sizes or [service.revision], service.size)
+        return
+    total = service.size + service.surge if service.size else 0
+    shares = {revision: size * total // sum(sizes.values()) for revision, size in sizes.items()}
+    shares[max(sizes, key=sizes.get)] += total - sum(shares.values())
+    service.sizes |= shares
+
+
+def _roll(service, pods):
+    """As `rolloutRolling`: resize the new ReplicaSet, or else shrink the old ones."""
+    sizes, new = service.sizes, service.revision
+    size, room = sizes.get(new, 0), max(service.size + service.surge - sum(sizes.values()), 0)
+    sizes[new] = min(service.size, size + room)
+    if sizes[new] != size:
+        return
+    ready = Counter(pod.revision for pod in pods if pod.is_ready)
+    old, available_min = sorted(sizes.keys() - {new}), max(service.size - service.unavailable, 0)
+    unready_max = sum(sizes[revision] for revision in old) + ready[new] - available_min
+    for revision in old:
+        removed = max(min(unready_max, sizes[revision] - ready[revision]), 0)
+        sizes[revision] -= removed
+        unready_max -= removed
+    ready_max = sum(min(ready[revision], sizes[revision]) for revision in sizes) - available_min
+    for revision in old:
+        removed = max(min(ready_max, sizes[revision]), 0)
+        sizes[revision] -= removed
+        ready_max -= removed
 
 
 def time_of(unix_s):
@@ -287,6 +356,20 @@ def _group(job):
         "kind": "PodGroup",
         "metadata": {"name": job.name, "creationTimestamp": time_of(job.created_s)},
         "spec": {"minMember": job.size},
+    }
+
+
+def _deployment(service):
+    rolling = {"maxSurge": service.surge, "maxUnavailable": service.unavailable}
+    return {
+        "apiVersion": "apps/v1",
+        "kind": "Deployment",
+        "metadata": {"name": service.name, "uid": service.uid},
+        "spec": {
+            "replicas": service.size,
+            "strategy": {"rollingUpdate": rolling},
+            "template": {"spec": {"containers": [{"name": "main"}]}},
+        },
     }
 
 
@@ -317,4 +400,6 @@ def _pod(pod, gpus):
         "schedulingGates": [{"name": "example.com/data"}] if workload.is_gated else [],
     }
     status = {"phase": "Running", "startTime": time_of(pod.started_s)} if pod.node else {}
+    if pod.node and workload.is_service:
+        status["conditions"] = [{"type": "Ready", "status": str(pod.is_ready)}]
     return {"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": spec, "status": status}

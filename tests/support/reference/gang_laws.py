@@ -42,6 +42,7 @@ class Laws:
             assert not self._running(job), f"{job.name} is split"
             self._evicted.add(job.name)
         self._check_inference()
+        self._check_updates()
         self._check_holds(held)
         self._check_waits(short, held)
 
@@ -96,13 +97,35 @@ class Laws:
     def _check_eviction(self):
         """No further gang is evicted while the victims within their grace period are enough."""
         pending, leaving = self._pending_inference(), self._terminating()
-        if len(pending) <= self._free().total() + sum(pod.is_victim for pod in leaving):
-            self._breach("a further gang is evicted", pending[0].workload)
+        services, free = self._history.services, self._free().total()
+        unbound = [pod for service in services for pod in self._pending(service)]
+        if len(unbound) <= free + sum(pod.is_victim for pod in leaving):
+            self._breach("a further gang is evicted", unbound[0].workload)
+        elif len(pending) <= free + sum(self._is_awaited(pod, unbound) for pod in leaving):
+            self._breach("an update evicts a gang that it does not need", unbound[0].workload)
+
+    def _check_updates(self):
+        """Every update ends: unless it is broken or too large, it does not stand still."""
+        history, free = self._history, self._free()
+        replicas = [pod for service in history.services for pod in history.pods_of(service)]
+        spare = history.slots * len(free) - sum(pod.node in free for pod in replicas)
+        is_freeing = any(pod.is_victim for pod in self._terminating())
+        for service in history.services:
+            pods = [pod for pod in history.pods_of(service) if not pod.deleted_s]
+            old = sum(pod.revision != service.revision for pod in pods)
+            is_loading = any(
+                pod.node and not pod.is_ready for pod in pods if pod.revision == service.revision
+            )
+            if not old or spare <= 0 or is_loading or is_freeing:
+                continue
+            if self._age_s("update", service, service.revision, old) > UPDATE_S + REACTION_S:
+                self._breach("an update does not end", service)
 
     def _check_inference(self):
         """Inference does not wait for a pod whose deadline is far away."""
         history, pending, free = self._history, self._pending_inference(), self._free()
-        awaited = sum(self._is_awaited(pod, pending) for pod in self._terminating())
+        unbound = [pod for service in history.services for pod in self._pending(service)]
+        awaited = sum(self._is_awaited(pod, unbound) for pod in self._terminating())
         can_evict = any(
             pod.is_running and pod.node in free and not pod.workload.is_service
             for pod in history.pods.values()
@@ -114,7 +137,7 @@ class Laws:
         now_s = self._history.now_s
         if pod.is_victim or pod.deadline_s - now_s <= NEAR_S:
             return True
-        # With `maxSurge: 0`, the user has asked that the old pod go first.
+        # With `maxUnavailable`, the user has allowed that the old pod goes first.
         is_update = any(p.workload is pod.workload and p.revision != pod.revision for p in pending)
         return is_update and now_s - pod.deleted_s < UPDATE_S
 
@@ -148,7 +171,21 @@ class Laws:
         return [pod for pod in self._history.pods_of(workload) if not pod.node]
 
     def _pending_inference(self):
-        return [pod for service in self._history.services for pod in self._pending(service)]
+        """Return as many pending pods of each service as may evict."""
+        services = self._history.services
+        return [pod for item in services for pod in self._pending(item)[: self._lacking(item)]]
+
+    def _lacking(self, service):
+        """A service needs its replicas, one more to update without a gap, and its available pods."""
+        pods = [pod for pod in self._history.pods_of(service) if not pod.deleted_s]
+        extra = 0 if service.unavailable else 1
+        lacking = service.size + extra - self._running(service)
+        for revision in {pod.revision for pod in pods}:
+            earlier = [pod for pod in pods if pod.revision <= revision]
+            ready = sum(pod.is_ready for pod in pods if pod.revision > revision)
+            wanted = min(len(earlier), service.size - service.unavailable - ready)
+            lacking = max(lacking, wanted - sum(pod.is_running for pod in earlier))
+        return max(lacking, 0)
 
     def _terminating(self):
         free = self._free()

@@ -1,4 +1,4 @@
-"""Finds the Deployments whose rolling update would evict a gang, by planning their surge pods."""
+"""Finds the Deployments whose rolling update would evict a gang, by planning a surge pod."""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -11,20 +11,17 @@ from springtide.base.formatting import join_truncated, pluralize
 from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER
 from springtide.model.gang_job import Eviction, GangInput, Job
 from springtide.model.pod import Pod
+from springtide.model.update import SURGE_REMEDY
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_cycle import next_cycle, split_nominations
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.gang_policies.gang_settings import read_settings
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s.controllers.fields import Field
 from springtide.wire.k8s.controllers.ownership import implied_owners
-from springtide.wire.k8s.controllers.rollouts import max_surge, max_unavailable
 from springtide.wire.k8s.installation import Deployment
+from springtide.wire.k8s.update_bounds import update_bounds
 
-_REMEDY: Final = (
-    "Set maxSurge: 0 and maxUnavailable: 1 in spec.strategy.rollingUpdate. "
-    "It then has one replica fewer during an update."
-)
+_REMEDY: Final = f"{SURGE_REMEDY} It then has one replica fewer during an update."
 
 
 def check_surges(
@@ -40,25 +37,26 @@ def _check_scheduler(
     scheduler: str, decoded: DecodedInput, deployments: Sequence[Deployment], now_s: float
 ) -> Iterator[Finding]:
     replicas = _running_replicas(decoded.pods, scheduler)
-    surges: dict[str, list[Pod]] = {}
+    surges: dict[str, Pod] = {}
     for deployment in deployments:
-        if pods := _surge_pods(deployment, replicas.get(deployment.label, ())):
-            surges[deployment.label] = pods
+        running, spec = replicas.get(deployment.label), deployment.spec
+        if running and update_bounds(spec.replicas, spec.strategy).needs_surge:
+            surges[deployment.label] = _pending_copy(running[0])
     if not surges:
         return
     # One state has the surge pods of all, because building it costs more than a cycle.
-    added = [pod for pods in surges.values() for pod in pods]
-    decoded, _ = split_nominations(replace(decoded, pods=(*decoded.pods, *added), manifests=()))
+    pods = (*decoded.pods, *surges.values())
+    decoded, _ = split_nominations(replace(decoded, pods=pods, manifests=()))
     state = build_cluster_state(decoded)
     gang_input = build_gang_input(decoded, state, scheduler_name=scheduler)
     settings = read_settings(decoded.config_maps, is_volcano=scheduler == VOLCANO_SCHEDULER)
     caveat = ", unless a node is added in time" if gang_input.config.eviction_delay_s else ""
-    for label, pods in surges.items():
-        cycle = next_cycle(_with_one_demand(gang_input, pods[0]), state, settings, now_s=now_s)
+    for label, pod in surges.items():
+        cycle = next_cycle(_with_one_demand(gang_input, pod), state, settings, now_s=now_s)
         if gangs := list(_stopped_gangs(gang_input.jobs, cycle.result.evictions)):
             message = (
                 f"A rolling update would now evict {join_truncated(gangs)} "
-                f"for {pluralize(len(pods), 'surge pod')}{caveat}."
+                f"for the extra pod of maxSurge{caveat}."
             )
             yield Finding("configuration", label, message, _REMEDY)
 
@@ -74,24 +72,15 @@ def _running_replicas(pods: Sequence[Pod], scheduler: str) -> dict[str, list[Pod
     return replicas
 
 
-def _surge_pods(deployment: Deployment, running: Sequence[Pod]) -> list[Pod]:
-    """Return pending copies of the replicas that an update would run twice."""
-    if not running:
-        return []
-    spec, replicas = Field({"strategy": deployment.spec.strategy}), deployment.spec.replicas
-    # An old pod that may go at once leaves its place to its successor.
-    count = min(max_surge(spec, replicas), replicas - max_unavailable(spec, replicas))
-    return [
-        replace(
-            pod,
-            name=f"{pod.name}-surge",
-            uid=f"{pod.uid}-surge",
-            node_name="",
-            phase="Pending",
-            made_claims=(),
-        )
-        for pod in running[:count]
-    ]
+def _pending_copy(pod: Pod) -> Pod:
+    return replace(
+        pod,
+        name=f"{pod.name}-surge",
+        uid=f"{pod.uid}-surge",
+        node_name="",
+        phase="Pending",
+        made_claims=(),
+    )
 
 
 def _with_one_demand(gang_input: GangInput, pod: Pod) -> GangInput:

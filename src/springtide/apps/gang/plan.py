@@ -68,7 +68,7 @@ def plan_gangs(
     evictions: list[Eviction] = []
     problems: list[InputProblem] = []
     reports: list[tuple[Job, JobReport]] = []
-    notes = []
+    notes: list[str] = []
     # A scheduler evicts only its own pods, so each has its own cycle.
     for name in _scheduler_names(decoded, state):
         gang_input = build_gang_input(decoded, state, scheduler_name=name)
@@ -89,6 +89,7 @@ def plan_gangs(
         problems += gang_input.problems
         problems += _split_warnings(decoded, gang_input.jobs, cycle.result.evictions)
         reports += _job_reports(gang_input, cycle, holds)
+        notes += dict.fromkeys(item.advice for item in cycle.result.evictions if item.advice)
         evicts = any(eviction.preemptor for eviction in cycle.result.evictions)
         if name == GANG_SCHEDULER and settings.assumption and (evicts or decoded.is_live):
             notes.append(settings.assumption)

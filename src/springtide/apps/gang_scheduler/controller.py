@@ -64,7 +64,7 @@ class GangController(ABC):
         self._store = StateStore(context, self.planner.scheduler.history, self._log)
         self._absent = AbsentWorkloads(context, self.planner.scheduler.history)
         self._events = ScaleUpEvents(context)
-        self._deployments = DeploymentWatch()
+        self._deployments = DeploymentWatch(moves_replicas=context.settings.moves_replicas)
         self._moves = MoveWriter(context, self.record)
         self._faults = FaultStore(context, self.planner.scheduler.history)
         self._recorder = EventRecorder(
@@ -113,8 +113,7 @@ class GangController(ABC):
         await self._store.restore_cache()
         await self._faults.restore()
         async with self._group:
-            if context.settings.moves_replicas:
-                self._deployments.start(context.cluster, self._group)
+            self._deployments.start(context.cluster, self._group)
             await self._events.start(self._group)
             while True:
                 spent_s = PERIOD_S
@@ -242,7 +241,8 @@ class GangController(ABC):
         # 4. Plan in a thread, so that the lease, the probes and running writes go on.
         unconfirmed = list(self.unconfirmed.values())
         scale_ups, deployments = self._events.scale_ups(), self._deployments.deployments()
-        plan = partial(self.planner.plan, unconfirmed, scale_ups, deployments, now_s)
+        bounds = self._deployments.update_bounds()
+        plan = partial(self.planner.plan, unconfirmed, scale_ups, deployments, bounds, now_s)
         thread = asyncio.ensure_future(context.offload(plan))
         try:
             self.decisions = await asyncio.shield(thread)

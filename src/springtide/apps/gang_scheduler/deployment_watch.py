@@ -1,12 +1,12 @@
-"""Watches the Deployments whose replicas may be moved, and their HPAs.
+"""Watches the Deployments for the bounds of their updates and, if replicas are moved, their HPAs.
 
-Unlike with the informers, a failure stops only the moves, and a change starts no cycle.
+Unlike with the informers, a failure stops no scheduling, and a change starts no cycle.
 """
 
 import asyncio
-from functools import partial
-from typing import Any, Final
+from typing import Final, NamedTuple
 
+import msgspec
 from msgspec.structs import replace
 
 from springtide.edge.cluster import (
@@ -20,47 +20,83 @@ from springtide.edge.cluster import (
     WatchStatus,
 )
 from springtide.model.move import DeploymentState
-from springtide.wire.k8s.api_resources import ApiResource
+from springtide.model.update import UpdateBounds
 from springtide.wire.k8s.successors import AUTOSCALERS, read_busy_deployment, read_deployment
+from springtide.wire.k8s.update_bounds import read_update_bounds
 
-_READERS: Final = {DEPLOYMENTS: read_deployment, AUTOSCALERS: read_busy_deployment}
+_NO_MOVES: Final = "No replica is moved."
+_NO_BOUNDS: Final = "The pods of an update wait for reservation-timeout before they evict."
+
+
+class _Record(NamedTuple):
+    """A Deployment. It has a `state` only if replicas are moved."""
+
+    bounds: UpdateBounds
+    state: DeploymentState | None
 
 
 class DeploymentWatch:
-    """Knows no Deployment unless it is started."""
+    """Knows no Deployment until it is started, and none while its watch is interrupted."""
 
-    def __init__(self) -> None:
-        self._statuses: dict[ApiResource, WatchStatus] = {}
-        self._records: dict[ApiResource, dict[str, Any]] = {DEPLOYMENTS: {}, AUTOSCALERS: {}}
+    def __init__(self, *, moves_replicas: bool) -> None:
+        self._moves_replicas = moves_replicas
+        self._status = WatchStatus(DEPLOYMENTS.name)
+        self._autoscaler_status = WatchStatus(AUTOSCALERS.name)
+        self._bounds: dict[str, UpdateBounds] = {}
+        self._states: dict[str, DeploymentState] = {}
+        self._busy: dict[str, str] = {}
 
     def start(self, cluster: Cluster, group: asyncio.TaskGroup) -> None:
-        for resource, read in _READERS.items():
-            self._statuses[resource] = WatchStatus(resource.name)
-            kind = TypedResource[Any](resource, read)
-            group.create_task(cluster.follow(kind, partial(self._receive, resource)))
+        deployments = TypedResource(DEPLOYMENTS, self._read)
+        group.create_task(cluster.follow(deployments, self._on_deployment))
+        if self._moves_replicas:
+            autoscalers = TypedResource(AUTOSCALERS, read_busy_deployment)
+            group.create_task(cluster.follow(autoscalers, self._on_autoscaler))
+
+    def update_bounds(self) -> dict[str, UpdateBounds]:
+        """Return `GangInput.update_bounds`. An outdated count could keep a peak from evicting."""
+        return dict(self._bounds) if self._status.is_current else {}
 
     def deployments(self) -> dict[str, DeploymentState] | None:
         """Return `GangInput.deployments`."""
-        if not all(status.is_current for status in self._statuses.values()):
+        if not self._moves_replicas:
+            return {}
+        if not (self._status.is_current and self._autoscaler_status.is_current):
             return None
-        busy = set(self._records[AUTOSCALERS].values())
+        busy = {f"Deployment/{key}" for key in self._busy.values()}
         return {
-            f"Deployment/{key}": replace(state, may_move=False) if key in busy else state
-            for key, state in self._records[DEPLOYMENTS].items()
+            workload: replace(state, may_move=False) if workload in busy else state
+            for workload, state in self._states.items()
         }
 
     @property
     def problems(self) -> list[str]:
+        effect = f"{_NO_BOUNDS} {_NO_MOVES}" if self._moves_replicas else _NO_BOUNDS
         return [
-            f"No replica is moved. The scheduler needs list and watch on {item.name}: {item.error}"
-            for item in self._statuses.values()
-            if item.error
+            f"{text} The scheduler needs list and watch on {status.name}: {status.error}"
+            for status, text in ((self._status, effect), (self._autoscaler_status, _NO_MOVES))
+            if status.error
         ]
 
-    async def _receive(self, resource: ApiResource, event: InformerEvent[Any]) -> None:
+    def _read(self, data: msgspec.Raw) -> _Record:
+        state = read_deployment(data) if self._moves_replicas else None
+        return _Record(read_update_bounds(data), state)
+
+    async def _on_deployment(self, event: InformerEvent[_Record]) -> None:
         if isinstance(event, Deleted):
-            self._records[resource].pop(event.key, None)
+            self._bounds.pop(f"Deployment/{event.key}", None)
+            self._states.pop(f"Deployment/{event.key}", None)
         elif isinstance(event, Added | Updated):
-            self._records[resource][event.key] = event.record
+            self._bounds[f"Deployment/{event.key}"] = event.record.bounds
+            if event.record.state:
+                self._states[f"Deployment/{event.key}"] = event.record.state
         else:
-            self._statuses[resource].update(event)
+            self._status.update(event)
+
+    async def _on_autoscaler(self, event: InformerEvent[str]) -> None:
+        if isinstance(event, Deleted):
+            self._busy.pop(event.key, None)
+        elif isinstance(event, Added | Updated):
+            self._busy[event.key] = event.record
+        else:
+            self._autoscaler_status.update(event)

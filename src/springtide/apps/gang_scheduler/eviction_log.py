@@ -128,4 +128,4 @@ def _message(entry: RecentEviction, item: _OpenEntry) -> str:
     text += f" Lost work: {entry.lost_device_hours:.1f} device hours"
     if entry.is_assumed:
         text += ", assumed because the job states no checkpoint"
-    return f"{text}."
+    return f"{text}. {item.first.advice}".rstrip()

@@ -43,6 +43,7 @@ from springtide.model.gang_job import (
 from springtide.model.move import DeploymentState, Move, NewMove
 from springtide.model.npu import NpuNode
 from springtide.model.pod import Pod
+from springtide.model.update import UpdateBounds
 from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.backed_jobs import behind_volcano
@@ -121,6 +122,7 @@ class GangPlanner:
         unconfirmed: Sequence[PlannedBind],
         scale_ups: Mapping[str, float | None],
         deployments: Mapping[str, DeploymentState] | None,
+        update_bounds: Mapping[str, UpdateBounds],
         now_s: float,
     ) -> Decisions:
         """Run a cycle. `unconfirmed` binds keep their chips, although their pods look pending."""
@@ -147,6 +149,7 @@ class GangPlanner:
                 scale_ups=scale_ups,
                 ends_job=self._owners.ends_job,
                 deployments=deployments,
+                update_bounds=update_bounds,
             )
             # Behind Volcano, the nominations are Volcano's.
             if self._is_first and self._context.informers.gang_scheduler:

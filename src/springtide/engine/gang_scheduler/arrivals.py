@@ -4,6 +4,7 @@ A controller creates pods in batches of 1, 2, 4 and so on. The victim that is be
 is often needless once the others are there.
 """
 
+from collections.abc import Iterable
 from math import inf
 from typing import Final
 
@@ -30,8 +31,8 @@ class Arrivals:
         self._seen_s: dict[str, float] = {}
         self._since_s = self._earlier_s = inf
 
-    def observe(self, session: Session) -> None:
-        """Begin a cycle."""
+    def observe(self, session: Session, surplus: Iterable[str]) -> None:
+        """Begin a cycle. The `surplus` pods of an update arrive only once a peak needs them."""
         before, now_s = self._seen_s, session.now_s
         self._earlier_s, self._since_s = self._since_s, inf
         self._seen_s = {
@@ -40,6 +41,7 @@ class Arrivals:
             if job.pending and _may_grow(job)
             for pod in (task.pod for task in job.pending)
         }
+        self._seen_s |= dict.fromkeys(surplus, now_s)
 
     def delays(self, session: Session, plan: JointPlan) -> bool:
         """Return whether a plan's evictions must wait, and if so set the next cycle's time."""

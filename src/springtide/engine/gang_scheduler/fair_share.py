@@ -44,6 +44,7 @@ from springtide.engine.gang_scheduler.return_hold import UnusableHolds, nominate
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Hold, Starvation, barred, behind
 from springtide.engine.gang_scheduler.teams import neediest_first, team_usage
+from springtide.engine.gang_scheduler.updates import SURPLUS, UNDECIDED, Updates
 from springtide.engine.gang_scheduler.victims import collect_victims
 from springtide.model.gang import VOLCANO_GENERATED_PREFIX
 from springtide.model.gang_job import (
@@ -58,6 +59,7 @@ from springtide.model.gang_job import (
     Waiting,
     WaitReason,
 )
+from springtide.model.workload_record import Home
 
 SHORTAGES: Final = {*NODE_SHORTAGES, WaitReason.QUEUE}
 
@@ -80,6 +82,7 @@ class FairShare:
         self.evicts_for: EvictionPolicy = lambda _: reasons
         self.reservations = Reservations()
         self.starvation = Starvation()
+        self.updates = Updates()
         self._min_run_time = MinRunTime()
         self._node_wait = NodeWait()
         self._arrivals = Arrivals()
@@ -90,8 +93,9 @@ class FairShare:
         """Add this cycle's assignments, evictions and reasons for waiting to the session."""
         self.reservations.observe(session)
         self._min_run_time.observe(session)
+        self.updates.observe(session, self.reservations)
         if self._waits_for_pods:
-            self._arrivals.observe(session)
+            self._arrivals.observe(session, self.updates.surplus_uids)
         cycle = _Cycle(
             session,
             self.reservations,
@@ -99,8 +103,10 @@ class FairShare:
             self._node_wait,
             self.evicts_for,
             arrivals=self._arrivals,
+            updates=self.updates,
         )
         cycle.allocate()
+        cycle.allocate_surplus()
         cycle.free_capacity(self._min_run_time.protected)
         cycle.nominate()
         cycle.explain_lost_ranks()
@@ -118,12 +124,14 @@ class _Cycle:
         evicts_for: EvictionPolicy,
         *,
         arrivals: Arrivals,
+        updates: Updates,
     ) -> None:
         self._session = session
         self._reservations = reservations
         self._starvation = starvation
         self._node_wait = node_wait
         self._arrivals = arrivals
+        self._updates = updates
         self._evicts_for = evicts_for
         pending = pending_jobs(session)
         self.shares = QueueShares(session, pending)
@@ -140,6 +148,7 @@ class _Cycle:
             starvation.inherit(session, self.shares, self._jobs)
         starvation.observe([job for job in self._jobs if job.key not in reservations.plans])
         self._withdrawn: list[str] = []
+        self._ahead: list[Home] = []  # The evicted gangs that keep their turn.
         self._keeping: list[Job] = []  # The gangs that have room for lost ranks.
         self._victims_on: dict[str, set[str]] = defaultdict(set)
         for eviction in reservations.evictions.values():
@@ -167,7 +176,8 @@ class _Cycle:
         self._binding |= session.assignments.keys()
         self._keep_min_resources()
         self._keep_lost_ranks()
-        if ahead := keep_turns(session, shares):
+        self._ahead = ahead = keep_turns(session, shares)
+        if ahead:
             jobs = [behind_turns(session, job, ahead) for job in jobs]
             self._jobs = [behind_turns(session, job, ahead) for job in self._jobs]
             session.jobs |= {job.key: job for job in self._jobs}
@@ -183,6 +193,26 @@ class _Cycle:
                         session.candidates(job, job.pending[-1]), lost
                     )
 
+    def allocate_surplus(self) -> None:
+        """Give the pods that an update can do without the room that no job has taken or holds."""
+        session = self._session
+        for key, tasks in self._updates.surplus.items():
+            if key in session.waiting or key in self._reservations.plans:
+                continue
+            job = replace(unplaced(session, session.jobs[key]), pending=tasks)
+            if problem := self.shares.problem(job):
+                session.waiting[key] = Waiting(WaitReason.QUEUE, problem)
+                continue
+            job = behind_turns(session, job, self._ahead)
+            job = barred(job, list(self._starvation.holds.values()))
+            placed, waiting = start_job(session, self.shares, job)
+            self.shares.charge(job, [item.task for item in placed])
+            if waiting:
+                session.waiting[key] = waiting
+                if waiting.reason in SHORTAGES:
+                    session.blockers[key] = SURPLUS
+                    self._add_note(key, SURPLUS.text)
+
     def free_capacity(self, protected: set[str]) -> None:
         session, reservations = self._session, self._reservations
         jobs = [
@@ -190,7 +220,11 @@ class _Cycle:
             for job in self._jobs
             if job.key in session.waiting and session.waiting[job.key].reason in SHORTAGES
         ]
+        # Only the surplus pods of a job may be left.
+        jobs = [job for job in jobs if job.pending]
         self._starvation.update(session, self.shares, jobs)
+        if self._updates.undecided:
+            self._explain_undecided(jobs)
         self._node_wait.update(session, list(filter(self._evicts_for, jobs)))
         if any(map(self._evicts_for, jobs)):
             with session.trial():
@@ -232,6 +266,11 @@ class _Cycle:
                 if nodes := [names[row] for row in rows[gang.key] if not kind.is_excluded(row)]:
                     self._add_note(job.key, describe_lost_ranks(session, gang.key, nodes))
                     break
+
+    def _explain_undecided(self, jobs: Iterable[Job]) -> None:
+        for job in jobs:
+            if any(task.pod.uid in self._updates.undecided for task in job.pending):
+                self._add_note(job.key, UNDECIDED)
 
     def _add_note(self, key: str, note: str) -> None:
         waiting = self._session.waiting[key]
@@ -338,7 +377,7 @@ class _Cycle:
             teams=team_usage(session, self.shares, jobs),
             jobs=jobs,
             evicts_for=self._evicts_for,
-            getting_nodes=self._node_wait.waiting,
+            patient=self._node_wait.waiting | self._updates.undecided,
             vacated=self._victims_on.keys(),
         )
         victims = collect_victims(session, excluded | protected)
@@ -399,7 +438,12 @@ class _Cycle:
             if task.pod.node_name:
                 self._victims_on[task.pod.node_name].add(victim.key)
                 eviction = Eviction(
-                    job=victim.key, task=task, reason=reason, message=message, preemptor=job.key
+                    job=victim.key,
+                    task=task,
+                    reason=reason,
+                    message=message,
+                    preemptor=job.key,
+                    advice=self._updates.advice(job),
                 )
                 self._reservations.evict(self._session, eviction)
             else:

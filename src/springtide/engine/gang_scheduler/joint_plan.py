@@ -79,7 +79,7 @@ class JointPlan(msgspec.Struct, kw_only=True):
 class EvictionPlanner(msgspec.Struct, frozen=True, kw_only=True):
     """`jobs` lack capacity, in a session from which terminating pods have been released.
 
-    The pods `getting_nodes` evict nothing. Earlier victims are leaving the `vacated` nodes.
+    The `patient` pods evict nothing. Earlier victims are leaving the `vacated` nodes.
     """
 
     session: Session
@@ -89,7 +89,7 @@ class EvictionPlanner(msgspec.Struct, frozen=True, kw_only=True):
     teams: TeamUsage | None
     jobs: Sequence[Job]
     evicts_for: EvictionPolicy
-    getting_nodes: Collection[str]
+    patient: Collection[str]
     vacated: Collection[str]
 
     def plan(
@@ -196,7 +196,7 @@ class _Pass:
 
     def _evicting(self, job: Job) -> tuple[Job, Sequence[EvictionReason]]:
         """Return the job with the pods that may evict, and how they may."""
-        if waiting := self._planner.getting_nodes:
+        if waiting := self._planner.patient:
             job = replace(job, pending=tuple(t for t in job.pending if t.pod.uid not in waiting))
         may_evict = job.pending and all(task.pod.spec.may_preempt for task in job.pending)
         return job, self._planner.evicts_for(job) if may_evict else ()
@@ -287,6 +287,6 @@ class _Pass:
         kinds = tuple([self._session.evaluate(job, task) for task in job.pending])
         policy = repr(self._session.policy(job)), *self._planner.evicts_for(job)
         size = job.minimum, job.pending[0].pod.spec, job.group and job.group.min_resources
-        waits = sum(task.pod.uid in self._planner.getting_nodes for task in job.pending)
+        waits = sum(task.pod.uid in self._planner.patient for task in job.pending)
         rank = job.queue, job.priority, runs_service(job)
         return rank, size, required_count(job), kinds, policy, waits

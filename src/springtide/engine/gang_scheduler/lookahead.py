@@ -122,6 +122,7 @@ def _waiting_gangs(session: Session) -> list[Job]:
         if job.key in session.waiting
         and session.waiting[job.key].reason in _WAITS
         and job.resource
+        and job.pending
         and not job.running
         and not is_service(job.pending[0].pod)
         and not _has_final_places(session, job)

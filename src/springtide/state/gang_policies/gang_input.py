@@ -31,6 +31,7 @@ from springtide.wire.ascend.nodes import chip_resource, read_npu_node
 from springtide.wire.ascend.pods import read_grant
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
+from springtide.wire.k8s.update_bounds import bounds_by_workload
 
 
 class _NodeEntry(msgspec.Struct, frozen=True):
@@ -56,6 +57,7 @@ def build_gang_input(
     built = GangInputBuilder().build(decoded, state, config=config, scheduler_name=scheduler_name)
     return replace(
         built,
+        update_bounds=bounds_by_workload(decoded.workloads.values()),
         scale_ups=read_scale_ups(chain.from_iterable(decoded.events.values())),
         ends_job=VictimOwners.of_workloads(decoded.workloads).ends_job,
     )

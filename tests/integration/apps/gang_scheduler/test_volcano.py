@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from springtide.edge.cluster import DEPLOYMENTS
 from springtide.model.npu import ASCEND_910
 from springtide.state.informers import victim_owner_resources, watched_resources
 from springtide.wire import yaml
@@ -301,7 +302,7 @@ def test_the_example_role_allows_every_watch():
         for name in rule["resources"]
     }
 
-    watched = (*watched_resources(), *victim_owner_resources(), EVENTS)
+    watched = (*watched_resources(), *victim_owner_resources(), DEPLOYMENTS, EVENTS)
     assert allowed == {(resource.group, resource.plural) for resource in watched}
 
 

@@ -7,8 +7,8 @@
   {{- range $group, $resources := $.Files.Get "files/gang-workloads.json" | fromJson }}
   - {apiGroups: [{{ quote $group }}], resources: {{ toJson $resources }}, verbs: [list, watch]}
   {{- end }}
-  # To address an event to an evicted Deployment.
-  - {apiGroups: [apps], resources: [deployments], verbs: [get]}
+  # To tell which pods an update needs, and to address an event to an evicted Deployment.
+  - {apiGroups: [apps], resources: [deployments], verbs: [get, list, watch]}
   # To suspend a victim while its pods end.
   {{- range $group, $resources := $.Files.Get "files/suspended.json" | fromJson }}
   - {apiGroups: [{{ quote $group }}], resources: {{ toJson $resources }}, verbs: [patch]}
@@ -18,7 +18,6 @@
   - {apiGroups: [""], resources: [pods], verbs: [create]}
   {{- end }}
   {{- if .moveReplicas }}
-  - {apiGroups: [apps], resources: [deployments], verbs: [list, watch]}
   - {apiGroups: [apps], resources: [replicasets], verbs: [get]}
   - {apiGroups: [autoscaling], resources: [horizontalpodautoscalers], verbs: [list, watch]}
   {{- end }}

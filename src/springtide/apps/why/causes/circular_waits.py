@@ -63,6 +63,8 @@ class CircularWaits:
             return None
         if delay := self._new_pod_starting(job):
             return OwnPods(text=delay.text, remedy=delay.remedy).beside(offer)
+        if self._is_left_to_update():
+            return None
         if offer and self._on_present_nodes():
             offer = replace(offer, without=Verdict.NEVER)
         return Rollout(
@@ -72,6 +74,14 @@ class CircularWaits:
             obstacle=self._lack.rollout_obstacle({pod.name for pod in job.pods if pod.created}),
             old_pods=old_pods,
             workload_kind=job.kind,
+        )
+
+    def _is_left_to_update(self) -> bool:
+        """Return whether the gang scheduler finds room for every pod that the rollout needs."""
+        by_uid = self._evaluation.gang_forecast.pods
+        forecasts = [by_uid.get(pod.uid) for pod in self._pending]
+        return all(
+            item and (item.node or item.is_promised or item.is_surplus) for item in forecasts
         )
 
     def _new_pod_starting(self, job: SelectedJob) -> Delay | None:

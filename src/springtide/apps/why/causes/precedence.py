@@ -163,6 +163,12 @@ class JobCauses:
         return [by_uid[pod.uid] for pod in self.pending]
 
     @property
+    def _waiting_forecasts(self) -> list[PodForecast]:
+        """The pods that an update needs decide, and its surplus pods only if no others wait."""
+        waiting = [item for item in self.forecasts if not item.node]
+        return [item for item in waiting if not item.is_surplus] or waiting
+
+    @property
     def _gang_blocker(self) -> Blocker | None:
         return next((item.blocker for item in self.forecasts if item.blocker), None)
 
@@ -260,7 +266,7 @@ class JobCauses:
 
     def _promised(self) -> FoundCause | None:
         """The gang scheduler has chosen the nodes, and waits for other pods to leave them."""
-        waiting = [item for item in self.forecasts if not item.node]
+        waiting = self._waiting_forecasts
         if not waiting or not all(item.is_promised for item in waiting):
             return None
         if self._victims:
@@ -279,7 +285,7 @@ class JobCauses:
     def _gang_cycle(self) -> FoundCause | None:
         if not self.forecasts or any(map(self._evaluation.blocker, self.pending)):
             return None
-        waiting = [item for item in self.forecasts if not item.node]
+        waiting = self._waiting_forecasts
         if not waiting:
             return None if self._holds or self._has_rival() else self._placed(HasRoom())
         unserved = [item for item in waiting if not item.victims]

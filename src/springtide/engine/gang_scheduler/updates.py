@@ -1,0 +1,159 @@
+"""Finds the pending pods that a Deployment's rolling update can do without.
+
+An update creates up to `maxSurge` pods beyond the replicas. As `reconcileOldReplicaSets` in the
+Deployment controller shows, it deletes an old pod whenever the old pods and the available new ones
+are more than `replicas - maxUnavailable`. So an update ends if `replicas` pods have room, or one
+more if `maxUnavailable` is 0. The other pods are *surplus*: they get only room that no job wants.
+"""
+
+from collections import defaultdict
+from collections.abc import Container, Iterator, Sequence
+from typing import Final, NamedTuple
+
+from msgspec.structs import replace
+
+from springtide.engine.gang_scheduler.allocate import missing_pods
+from springtide.engine.gang_scheduler.reservations import Reservations
+from springtide.engine.gang_scheduler.session import Session
+from springtide.model.gang_job import Blocker, Job, Task, WaitReason
+from springtide.model.pod import Pod
+from springtide.model.update import SURGE_REMEDY, UpdateBounds
+from springtide.model.workload import HASH_LABEL
+
+SURPLUS: Final = Blocker(
+    "it evicts nothing, because it is a surge pod that the update does not need",
+    "let the update go on, which frees the room of an old pod, or add a node",
+)
+UNDECIDED: Final = "it evicts nothing for now, because the Deployment of its update was not read"
+
+
+class _Revision(NamedTuple):
+    """The live pods of one ReplicaSet. Those that are `waiting` for room are the oldest first."""
+
+    placed: list[Pod]
+    waiting: list[Pod]
+
+    @property
+    def created(self) -> str:
+        return min(pod.created for pod in (*self.placed, *self.waiting))
+
+
+class Updates:
+    """`surplus` has the surplus pods by job. The `undecided` uids must not evict in this cycle.
+
+    A pod is undecided while its Deployment is not known, for `reservation-timeout` at most.
+    """
+
+    def __init__(self) -> None:
+        self.surplus: dict[str, tuple[Task, ...]] = {}
+        self.undecided: set[str] = set()
+        self._unknown_since_s: dict[str, float] = {}
+        self._surging: set[str] = set()
+
+    def observe(self, session: Session, reservations: Reservations) -> None:
+        """Begin a cycle: take the surplus pods out of the pending pods of the session's jobs."""
+        before, self._unknown_since_s = self._unknown_since_s, {}
+        self.surplus, self.undecided, self._surging = {}, set(), set()
+        for workload, jobs in _growing_deployments(session).items():
+            revisions = _revisions(jobs, _promised(session, reservations, jobs))
+            if len(revisions) <= 1:
+                continue
+            waiting = [pod for revision in revisions for pod in revision.waiting]
+            bounds = session.input.update_bounds.get(workload)
+            if bounds is None:
+                for pod in waiting:
+                    since_s = self._unknown_since_s[pod.uid] = before.get(pod.uid, session.now_s)
+                    if session.now_s - since_s < session.config.reservation_s:
+                        self.undecided.add(pod.uid)
+                continue
+            pods = len(waiting) + sum(len(revision.placed) for revision in revisions)
+            if bounds.needs_surge and pods > bounds.replicas:
+                self._surging.add(workload)
+            uids = {pod.uid for pod in _surplus_pods(revisions, bounds)}
+            for job in jobs:
+                self._set_aside(session, job, uids)
+
+    @property
+    def surplus_uids(self) -> set[str]:
+        return {task.pod.uid for tasks in self.surplus.values() for task in tasks}
+
+    def advice(self, preemptor: Job) -> str:
+        """Return how to avoid the evictions for a job, if they make room for a surge pod."""
+        if preemptor.workload not in self._surging:
+            return ""
+        return (
+            f"The update of {preemptor.workload} cannot go on without the extra pod of maxSurge, "
+            f"because its maxUnavailable comes to 0. {SURGE_REMEDY}"
+        )
+
+    def _set_aside(self, session: Session, job: Job, uids: Container[str]) -> None:
+        # Replicas that form a gang start together or not at all.
+        if job.minimum > 1 and missing_pods(job, ()):
+            return
+        if surplus := tuple([task for task in job.pending if task.pod.uid in uids]):
+            self.surplus[job.key] = surplus
+            needed = tuple([task for task in job.pending if task.pod.uid not in uids])
+            session.jobs[job.key] = replace(job, pending=needed)
+
+
+def _growing_deployments(session: Session) -> dict[str, list[Job]]:
+    """Return the jobs of each Deployment that has a pending pod."""
+    jobs = session.jobs.values()
+    growing = {job.workload for job in jobs if job.pending and HASH_LABEL in job.labels}
+    if not growing:
+        return {}
+    by_workload = defaultdict(list)
+    for job in jobs:
+        if job.workload in growing and job.workload.startswith("Deployment/"):
+            by_workload[job.workload].append(job)
+    return by_workload
+
+
+def _promised(session: Session, reservations: Reservations, jobs: Sequence[Job]) -> set[str]:
+    """Return the uids of the pending pods that are being bound, or for which room is reserved."""
+    uids: set[str] = set()
+    for job in jobs:
+        uids.update(item.task.pod.uid for item in reservations.plans.get(job.key, ()))
+        for pod in (task.pod for task in job.pending):
+            is_nominated = pod.uid in session.input.nominations
+            is_inherited = is_nominated and pod.scheduled_reason == WaitReason.PREEMPTION
+            if is_inherited or pod.uid in session.ledger.holdings:
+                uids.add(pod.uid)
+    return uids
+
+
+def _revisions(jobs: Sequence[Job], promised: Container[str]) -> list[_Revision]:
+    """Return the revisions that have live pods, the earliest first."""
+    by_hash: dict[str, _Revision] = defaultdict(lambda: _Revision([], []))
+    for job in jobs:
+        for pod in (task.pod for task in (*job.running, *job.pending)):
+            # A report's manifest has no hash, and stands for a pod that the Deployment needs.
+            if HASH_LABEL not in pod.labels:
+                continue
+            revision = by_hash[pod.labels[HASH_LABEL]]
+            if pod.node_name or pod.uid in promised:
+                revision.placed.append(pod)
+            else:
+                revision.waiting.append(pod)
+    for revision in by_hash.values():
+        revision.waiting.sort(key=lambda pod: pod.created)
+    return sorted(by_hash.values(), key=lambda revision: (revision.created, -len(revision.placed)))
+
+
+def _surplus_pods(revisions: Sequence[_Revision], bounds: UpdateBounds) -> Iterator[Pod]:
+    """Yield the waiting pods that are not needed. An earlier revision has served, so it goes first.
+
+    The pods of a broken revision can fill the count. So an earlier revision also gets room for as
+    many pods as must be available, less the ready pods of the later ones.
+    """
+    wanted = bounds.replicas + 1 if bounds.needs_surge else bounds.replicas
+    lacking = wanted - sum(len(revision.placed) for revision in revisions)
+    short_of_minimum = bounds.replicas - bounds.max_unavailable
+    for index, revision in enumerate(revisions):
+        later = (pod for other in revisions[index + 1 :] for pod in other.placed)
+        ready_later = sum(pod.ready == "True" for pod in later)
+        short_of_minimum -= len(revision.placed)
+        needed = min(max(lacking, short_of_minimum - ready_later, 0), len(revision.waiting))
+        lacking -= needed
+        short_of_minimum -= needed
+        yield from revision.waiting[needed:]
