@@ -62,7 +62,7 @@ def check_no_working_card_is_wasted(truth, report):
         pod = item.owner.rpartition("/")[2]
         own = [card for card in cards if any(each.pod == pod for each in card.present)]
         assert item.cost.devices <= sum(not card.has_worked for card in own) + 0.01, item
-        if item.remedy.startswith("Stop it"):
+        if item.remedy.startswith(("Stop it", "Ask its owner; the samples")):
             start = max(each.start for each in own[0].present if each.pod == pod)
             assert not any(card.has_worked for card in own), item
             assert truth.scraped[start < MINUTES].sum() >= 3 * DAY - HOUR, item

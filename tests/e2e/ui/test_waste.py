@@ -206,8 +206,8 @@ def test_healthy_cluster_has_no_other_state_and_no_doubts(page, tmp_path):
     ("selection", "texts"),
     [
         ("q=busy&show=Running", ["It works now.", "Peak use97%", "in use20,480 of 81,920 MiB"]),
-        ("q=nightly&show=Running", ["It last worked 5", "Peak use100%"]),
-        ("q=notebook&show=Unused", ["No work in the last 4 days."]),
+        ("q=nightly&show=Running", ["A sample last showed work 5", "Peak use100%"]),
+        ("q=notebook&show=Unused", ["No sample has shown work in the last 4 days."]),
         ("q=blind&show=Unused", ["but maybe not of this one."]),
         ("q=crashing&show=NotRunning", ["Not running.", "The pod is in CrashLoopBackOff."]),
         ("q=disputed&show=Running", ["Prometheus shows work, although no pod should run"]),

@@ -128,7 +128,7 @@ def _use(reading: Reading, card: Card) -> DeviceUse:
     if measured.works_now:
         work = "It works now."
     elif measured.has_worked:
-        work = f"It last worked {wording.last_work([measured])}."
+        work = wording.last_worked([measured])
     elif not measured.is_measured:
         work = "Its work is not measured."
     elif measured.observed_s:

@@ -189,6 +189,7 @@ class MeasuredWorkload(MeasuredHours, frozen=True, kw_only=True):
 
     `unknown_devices` have too few samples to say whether they are among the `unused_devices`.
     `peak`, from 0 to 1, and `last_work` are those of its devices, and null if there is none.
+    Both come from the samples, and a gauge can miss brief work between two samples.
     """
 
     devices: float

@@ -21,7 +21,7 @@ from springtide.apps.usage.incomplete import (
     without_working,
 )
 from springtide.apps.usage.measured.compose import MeasuredCluster, MeasuredResult, failure
-from springtide.apps.usage.measured.items import little_used, unused
+from springtide.apps.usage.measured.items import little_used, may_work_unseen, unused
 from springtide.apps.usage.outlook import compute_outlooks
 from springtide.apps.usage.report import (
     CardState,
@@ -148,10 +148,15 @@ class UsageCounter:
             ),
         )
         items, doubts = _items(accounts, is_all=is_all, is_measured=overlay is not None)
+        may_work = overlay is not None and may_work_unseen(accounts)
+        if is_all:
+            text = summary(
+                bill, currency, has_prometheus=measurement is not None, may_work=may_work
+            )
+        else:
+            text = selected_summary(consumers.total(), total, currency, may_work=may_work)
         return UsageReport(
-            summary=summary(bill, currency, has_prometheus=measurement is not None)
-            if is_all
-            else selected_summary(consumers.total(), total, currency),
+            summary=text,
             bill=bill,
             waste=items,
             not_waste=doubts,

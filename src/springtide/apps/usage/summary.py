@@ -5,8 +5,8 @@ from springtide.base.formatting import pluralize
 from springtide.state.reporting.text import format_devices, format_hourly, format_monthly
 
 
-def summary(bill: Bill, currency: str, *, has_prometheus: bool) -> str:
-    """Return the sentence for the whole cluster."""
+def summary(bill: Bill, currency: str, *, has_prometheus: bool, may_work: bool) -> str:
+    """Return the sentence for the whole cluster. Some wasted devices `may_work` between two samples."""
     wasted, total = bill.wasted, bill.total
     if not total.devices:
         return "No device was counted."
@@ -20,7 +20,8 @@ def summary(bill: Bill, currency: str, *, has_prometheus: bool) -> str:
             f"{text} Use was not measured; --prometheus finds devices that running pods leave idle."
         )
     count = format_devices(wasted.devices)
-    text = f"{count} of {devices} {'does' if count == '1' else 'do'} no work"
+    work = "little or no work" if may_work else "no work"
+    text = f"{count} of {devices} {'does' if count == '1' else 'do'} {work}"
     if not wasted.monthly_price:
         return f"{text}."
     price = format_monthly(wasted.monthly_price, currency)
@@ -44,7 +45,9 @@ def _no_waste(bill: Bill, devices: str) -> str:
     return f"No device is wasted, but no pod requests {count} of {devices}."
 
 
-def selected_summary(row: ConsumerUsage | None, total: DeviceUsage, currency: str) -> str:
+def selected_summary(
+    row: ConsumerUsage | None, total: DeviceUsage, currency: str, *, may_work: bool
+) -> str:
     """Return the sentences for the selected pods."""
     if row is None:
         return "No selected pod has a device."
@@ -57,4 +60,5 @@ def selected_summary(row: ConsumerUsage | None, total: DeviceUsage, currency: st
     price = (
         f", which {verb} {format_monthly(row.monthly_waste, currency)}" if row.monthly_waste else ""
     )
-    return f"{text} They leave {format_devices(row.wasted_devices)} without work{price}."
+    work = "with little or no work" if may_work else "without work"
+    return f"{text} They leave {format_devices(row.wasted_devices)} {work}{price}."

@@ -11,7 +11,7 @@ from springtide.base.timestamps import format_timestamp
 from springtide.cli.main import run
 from springtide.edge.machine import MachineWallClock
 from tests.support.builders import dra_manifests as dra
-from tests.support.builders.card_cases import ALWAYS, one_card, said, series
+from tests.support.builders.card_cases import ALWAYS, one_card, profiled, said, series
 from tests.support.builders.card_truth import DAY, ENCODER, HOUR
 from tests.support.builders.dcgm import GPU_UTIL
 from tests.support.builders.device_holders import (
@@ -35,7 +35,7 @@ NIGHTLY = [
 
 def with_memory(spans, used_gib):
     memory = series(used_gib * 1024, metric=USED), series((24 - used_gib) * 1024, metric=FREE)
-    return [series(spans), series(0, metric=ENCODER), *memory]
+    return [*profiled(spans), series(0, metric=ENCODER), *memory]
 
 
 def hami(metric, value, **labels):
@@ -45,14 +45,14 @@ def hami(metric, value, **labels):
 
 CASES = {
     "idle": with_memory(0, 2),
-    "no-video": [series(0)],
+    "no-video": profiled(0),
     "transcoder": [series(0), series(88, metric=ENCODER)],
     "busy": [series(97)],
     "woke-up": [series([(ALWAYS, 0), (2, 100)])],
     "nightly": with_memory(NIGHTLY, 3),
     "nightly-full": with_memory(NIGHTLY, 20),
-    "nightly-no-memory": [series(NIGHTLY)],
-    "short": [series([(150, 0)])],
+    "nightly-no-memory": profiled(NIGHTLY),
+    "short": profiled([(150, 0)]),
     "unnamed": [series(92, pod="")],
     "unnamed-quiet": [series(0, pod="")],
     "unnamed-of-two": [series(92, pod=""), series(0, pod="", card="a-1")],
@@ -283,7 +283,7 @@ def test_selected_pod_is_not_told_to_stop_its_working_workload(usage):
         "head", plain_node("a", {GPU: 2}), head, worker, flags=("-l", "role=head", "-o", "json")
     )
 
-    assert report["waste"][0]["remedy"].startswith("Request fewer devices")
+    assert report["waste"][0]["remedy"].startswith("Ask its owner whether fewer devices will do")
 
 
 def test_instances_are_not_taken_for_whole_cards(usage):

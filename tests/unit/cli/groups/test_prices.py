@@ -231,21 +231,15 @@ def test_consolidate_has_the_saving_at_list_prices(report):
 
 
 @pytest.mark.parametrize(
-    ("rows", "flags", "at_list_prices"),
-    [
-        ((), (), True),
-        (("p5.48xlarge,40",), (), True),
-        (("g5.2xlarge,1",), (), False),
-        ((), ("--discount", "20"), False),
-    ],
-    ids=["no prices", "prices of other nodes", "own price", "discount"],
+    ("prices", "at_list_prices"),
+    [("", True), ("p5.48xlarge,40", True), ("g5.2xlarge,1", False), ("--discount=20", False)],
+    ids=["no prices", "price of other nodes", "own price", "discount"],
 )
 @pytest.mark.parametrize("command", ["consolidate", "usage"])
 def test_only_the_users_price_of_a_node_is_said_to_be_saved(
-    report, price_file, command, rows, flags, at_list_prices
+    report, price_file, command, prices, at_list_prices
 ):
-    if rows:
-        flags = price_file("instance_type,price", *rows)
+    flags = price_file("instance_type,price", prices) if "," in prices else prices.split()
 
     result = report(command, [*pool(is_busy=False), *pool("busy")], *flags)
 

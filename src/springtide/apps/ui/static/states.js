@@ -25,7 +25,7 @@ export const STATES = {
     label: "Unused",
     color: "unused",
     isMarked: true,
-    meaning: "A running pod has it, but it does no work.",
+    meaning: "A running pod has it, but no sample shows work.",
   },
   NotRunning: {
     label: "Not running",

@@ -53,6 +53,19 @@ def unused(accounts: Sequence[NodeAccount], *, with_nodes: bool) -> Iterator[Was
         yield from _unused_on_node(account)
 
 
+def may_work_unseen(accounts: Sequence[NodeAccount]) -> bool:
+    """Return whether only a gauge shows that some device is unused."""
+    for account in accounts:
+        for card in account.cards:
+            if (
+                card.state is CardState.UNUSED
+                and card.reading
+                and not card.reading.activity.is_averaged
+            ):
+                return True
+    return False
+
+
 def _unused_on_node(account: NodeAccount) -> Iterator[WasteItem]:
     cards, measured = [], []
     for card in account.cards:
@@ -95,7 +108,7 @@ def little_used(accounts: Sequence[NodeAccount]) -> Iterator[DoubtItem]:
             yield _doubt(DoubtKind.LOW_USE, workload, low, wording.low_use(cards), remedy)
         if idle_shares:
             period = wording.period([member.activity for member in idle_shares])
-            problem = f"No compute work of its own in {period}; other pods use its cards."
+            problem = f"No sample has shown work of its own in {period}; other pods use its cards."
             yield _doubt(DoubtKind.LOW_USE, workload, idle_shares, problem, "Ask its owner.")
         if early:
             problem = wording.too_early([member.activity for member in early])

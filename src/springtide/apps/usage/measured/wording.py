@@ -14,9 +14,16 @@ _DAY_S: Final = 24 * HOUR_S
 
 
 def no_work(cards: Sequence[Activity]) -> str:
-    """Return `No work in the last 7 days`, or when the last of these cards has worked."""
+    """Return `No work in the last 7 days`, or when the last of these cards has worked.
+
+    Of gauges, say only what their samples have shown, because they miss most brief work.
+    """
     work = "work" if all(card.has_video for card in cards) else "compute work"
-    if any(card.has_worked for card in cards):
+    has_worked = any(card.has_worked for card in cards)
+    if not _are_averaged(cards):
+        time = f"for {_since_last_work(cards)}" if has_worked else f"in {period(cards)}"
+        return f"No sample has shown {work} {time}"
+    if has_worked:
         worked = "worked" if work == "work" else "did compute work"
         return f"The {_devices(cards)} last {worked} {last_work(cards)}"
     return f"No {work} in {period(cards)}"
@@ -46,6 +53,9 @@ def duration(seconds: float) -> str:
 def unused_remedy(cards: Sequence[Activity], *, has_others: bool) -> str:
     if min(card.observed_s for card in cards) < QUIET_S_MIN:
         return f"Ask its owner; a pause of less than {format_age(QUIET_S_MIN)} may be normal."
+    if not _are_averaged(cards):
+        question = " whether fewer devices will do" if has_others else ""
+        return f"Ask its owner{question}; the samples can miss brief work."
     remedy = "Stop it, or let it request no device"
     if has_others:
         remedy = "Request fewer devices, or run fewer pods"
@@ -75,14 +85,24 @@ def low_use(cards: Sequence[Activity]) -> str:
         text += f", as much as {duration(daily_s)} a day at its peak of {_percent(peak)}"
     else:
         text += f", and {_percent(peak)} at its peak"
-    return f"{text}. It last worked {last_work(cards)}."
+    return f"{text}. {last_worked(cards)}"
+
+
+def last_worked(cards: Sequence[Activity]) -> str:
+    """Return the sentence that says when the last of these cards is known to have worked."""
+    subject = "It last worked" if _are_averaged(cards) else "A sample last showed work"
+    return f"{subject} {last_work(cards)}."
 
 
 def last_work(cards: Sequence[Activity]) -> str:
+    return f"{_since_last_work(cards)} ago"
+
+
+def _since_last_work(cards: Sequence[Activity]) -> str:
     age_s = min(card.last_work_s or 0.0 for card in cards if card.has_worked)
     # A weekend must not be rounded up to the three days that make a card unused.
     is_close = 2 * _DAY_S <= age_s < QUIET_S_MIN
-    return f"{age_s // HOUR_S:.0f} hours ago" if is_close else f"{duration(age_s)} ago"
+    return f"{age_s // HOUR_S:.0f} hours" if is_close else duration(age_s)
 
 
 def low_use_remedy(
@@ -98,6 +118,10 @@ def low_use_remedy(
     if used_mib <= _SHARED_MEMORY_MAX * size_mib:
         return f"It has used at most {memory}, so it could share a device."
     return f"It has used {memory}, too much to share a device. {between_runs}".rstrip()
+
+
+def _are_averaged(cards: Sequence[Activity]) -> bool:
+    return all(card.is_averaged for card in cards)
 
 
 def _devices(cards: Sequence[Activity]) -> str:

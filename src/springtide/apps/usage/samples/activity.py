@@ -39,6 +39,8 @@ class Activity(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     runs: int
     is_measured: bool
     """Whether its present samples can show that it is idle."""
+    is_averaged: bool
+    """Whether its zeros show that there was no work. Those of a gauge show only that there was little."""
     is_enough: bool
     mean: float
     peak: float
@@ -97,8 +99,9 @@ def activity(
     recent_s = min(observed_s, int(np.count_nonzero(is_recent)) * window.step_s)
     # Time without samples is no pause.
     pauses_s = np.diff((work == 0).nonzero()[0].searchsorted(worked)) * window.step_s
+    parts = finest_parts(cards)
     # The latest samples may be invalid.
-    is_measured = all(card.is_measured for card in finest_parts(cards)) and not isnan(work[-1])
+    is_measured = all(card.is_measured for card in parts) and not isnan(work[-1])
     whole = slice(bisect_left(history.slices, since_s, key=lambda part: part.start_s), None)
     touched = slice(bisect_right(history.slices, since_s, key=lambda part: part.end_s), None)
     # The peak of a slice that began earlier may be another holder's.
@@ -119,6 +122,7 @@ def activity(
         recent_s=recent_s,
         runs=bool(len(worked)) + int(np.count_nonzero(pauses_s >= _RUN_GAP_S)),
         is_measured=is_measured,
+        is_averaged=all(card.is_averaged for card in parts),
         is_enough=is_measured and recent_s >= needed_s,
         mean=float(work[known].sum()) / len(known) / 100 if len(known) else 0.0,
         peak=min(peak / 100, 1.0) if len(worked) else 0.0,

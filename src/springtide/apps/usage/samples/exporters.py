@@ -40,6 +40,8 @@ class Metric(msgspec.Struct, frozen=True, cache_hash=True):
 
     A zero means no work only in the series that match `idle_if`. In the others, it may mean that
     nothing can be measured. Unless it `names_pods`, its pod labels are those of the exporter.
+    A sample that `is_average` covers all the time since the previous one. Any other is taken for a
+    gauge, which sees a moment: NVML's utilization covers a second or less.
     """
 
     name: str
@@ -48,6 +50,7 @@ class Metric(msgspec.Struct, frozen=True, cache_hash=True):
     matcher: str = ""
     idle_if: str = ""
     names_pods: bool = True
+    is_average: bool = False
 
 
 class LabelNames(msgspec.Struct, frozen=True, kw_only=True):
@@ -97,8 +100,7 @@ _DCGM: Final = Exporter(
     labels=_DCGM_LABELS,
     metrics=(
         Metric("DCGM_FI_DEV_GPU_UTIL", Measure.COMPUTE, idle_if=_WHOLE_CARD),
-        # It also sees the kernels that run between two scrapes.
-        Metric("DCGM_FI_PROF_GR_ENGINE_ACTIVE", Measure.COMPUTE, _RATIO),
+        Metric("DCGM_FI_PROF_GR_ENGINE_ACTIVE", Measure.COMPUTE, _RATIO, is_average=True),
         Metric("DCGM_FI_DEV_ENC_UTIL", Measure.VIDEO),
         Metric("DCGM_FI_DEV_DEC_UTIL", Measure.VIDEO),
         Metric("DCGM_FI_DEV_GPU_UTIL", Measure.OWN, matcher=_PER_POD),
@@ -113,7 +115,7 @@ _DCGM_4_9: Final = Exporter(
     labels=_DCGM_LABELS,
     metrics=(
         Metric("DCGM_FI_DEV_GPU_UTIL_RATIO", Measure.COMPUTE, _RATIO, idle_if=_WHOLE_CARD),
-        Metric("DCGM_FI_PROF_GR_ENGINE_UTIL_RATIO", Measure.COMPUTE, _RATIO),
+        Metric("DCGM_FI_PROF_GR_ENGINE_UTIL_RATIO", Measure.COMPUTE, _RATIO, is_average=True),
         Metric("DCGM_FI_DEV_ENC_UTIL_RATIO", Measure.VIDEO, _RATIO),
         Metric("DCGM_FI_DEV_DEC_UTIL_RATIO", Measure.VIDEO, _RATIO),
         Metric("DCGM_FI_DEV_GPU_UTIL_RATIO", Measure.OWN, _RATIO, matcher=_PER_POD),

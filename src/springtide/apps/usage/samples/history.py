@@ -39,7 +39,8 @@ class MeasuredCard:
 
     `work` has the mean of the busiest engine in each step of the window, and then the peak since.
     `pods` has the pods that the exporter names now, each with its part of the work.
-    A card `is_measured` if it now has a series whose zero means no work.
+    A card `is_measured` if it now has a series whose zero means no work. It `is_averaged`
+    if, in each slice that has samples, one of its series also covers the time between two samples.
     """
 
     def __init__(self, device: str, peaks: Floats) -> None:
@@ -50,7 +51,7 @@ class MeasuredCard:
         self.work: Floats = np.array([np.nan])
         self.is_named = np.array([False])
         self.pods: dict[str, Floats] = {}
-        self.is_present = self.is_measured = False
+        self.is_present = self.is_measured = self.is_averaged = False
         self.works_now = self.has_video = self.has_own_values = False
         self.memory_used_mib = self.memory_free_mib = self.memory_total_mib = np.nan
         # By slice.
@@ -95,14 +96,23 @@ class History:
         no_peaks = array("f", [0, np.nan] * len(self.slices))
         self._peaks: dict[str, array[float]] = defaultdict(lambda: no_peaks[:])
         """Of each slice, that of work and that of memory."""
+        self._gauge_slices, self._average_slices = (
+            defaultdict[str, int](int),
+            defaultdict[str, int](int),
+        )
+        """By device, a bit for each slice that has such samples of its compute work."""
 
     def add_peaks(self, part: Window, result: Result) -> None:
         """Add the result of `Queries.peaks`."""
-        index = 2 * self.slices.index(part)
+        number = self.slices.index(part)
+        index = 2 * number
         for series, value in result.values():
             if (metric := PEAK_METRICS.get(series.figure)) is None:
                 continue
             self.metrics.add(metric)
+            if metric.measure is Measure.COMPUTE:
+                slices = self._average_slices if metric.is_average else self._gauge_slices
+                slices[series.device] |= 1 << number
             peaks = self._peaks[series.device]
             if metric.measure is Measure.MEMORY_USED:
                 peaks[index + 1] = _more_memory(peaks[index + 1], value)
@@ -135,7 +145,12 @@ class History:
             if card := self.cards.get(series.device):
                 _set_current(card, series.figure, value)
                 card.is_named[-1] |= bool(self._holder(series))
+        for device, card in self.cards.items():
+            averaged = self._average_slices[device]
+            card.is_averaged = averaged != 0 and self._gauge_slices[device] & ~averaged == 0
         self._peaks.clear()
+        self._gauge_slices.clear()
+        self._average_slices.clear()
         self._share_tables()
 
     def _share_tables(self) -> None:
