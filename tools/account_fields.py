@@ -54,7 +54,11 @@ ONLY_KUBE_SCHEDULER = {
 }
 OTHER_FIELDS = {
     "extender": [SCHEDULING, ONLY_KUBE_SCHEDULER],
-    "gang": [SCHEDULING, SUSPENSION, {"Pod": [TRACKING]}],
+    "gang": [
+        SCHEDULING,
+        SUSPENSION,
+        {"Pod": [TRACKING], "Job": ["status.conditions.FailureTarget"]},
+    ],
     "autoscaler": [{"Pod": [NOMINATION]}],
     # The provider kwok plays the device plugins of its nodes.
     "kwok": [

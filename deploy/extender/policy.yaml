@@ -13,6 +13,7 @@ spec:
         apiVersions: [v1]
         operations: [UPDATE]
         resources: [pods, pods/status, nodes, nodes/status, configmaps, persistentvolumes, persistentvolumeclaims]
+      - {apiGroups: [batch], apiVersions: [v1], operations: [UPDATE], resources: [jobs/status]}
       - {apiGroups: [coordination.k8s.io], apiVersions: [v1], operations: [CREATE], resources: [leases]}
       - {apiGroups: [coordination.k8s.io], apiVersions: [v1], operations: [UPDATE], resources: [leases], resourceNames: [kube-scheduler]}
       - {apiGroups: [resource.k8s.io], apiVersions: ["*"], operations: [CREATE, UPDATE], resources: [resourceclaims, resourceclaims/status]}

@@ -40,6 +40,8 @@ rules:
   - {apiGroups: [""], resources: [pods], verbs: [get, patch, delete]}
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   - {apiGroups: [batch, batch.volcano.sh], resources: [jobs], verbs: [get, list, watch]}
+  # To fail a Job that would be Complete without its evicted pods' work.
+  - {apiGroups: [batch], resources: [jobs/status], verbs: [patch]}
   - {apiGroups: [jobset.x-k8s.io], resources: [jobsets], verbs: [get, list, watch]}
   # To tell which pods an update needs.
   - {apiGroups: [apps], resources: [deployments], verbs: [get, list, watch]}

@@ -1,6 +1,7 @@
 """What limits the eviction of a pod: budgets, and the workload that replaces it."""
 
 from collections.abc import Mapping
+from enum import Enum, auto
 
 import msgspec
 
@@ -42,20 +43,28 @@ class ScaleDownSettings(msgspec.Struct, frozen=True, kw_only=True, rename="camel
     allows_smaller_devices: bool
 
 
-class ReplacementPolicy(msgspec.Struct, frozen=True, kw_only=True):
-    """How a workload replaces an evicted pod.
+class JobEnd(Enum):
+    """How the loss of one pod ends a Job, whatever its retries are."""
 
-    `retries` is the number of evictions that a Job survives, and `retries_per_index` its
-    backoffLimitPerIndex; None is unlimited. If it `is_pinned`, the template sets nodeName.
+    FAIL_RULE = auto()
+    """A rule of its podFailurePolicy may fail it."""
+    UNFINISHED = auto()
+    """It replaces no pod any more, and would be Complete without this one's work."""
+
+
+class ReplacementPolicy(msgspec.Struct, frozen=True, kw_only=True):
+    """What the loss of a pod does to its workload. By default, the pod is just replaced.
+
+    `retries` is the number of losses that a Job survives, and `retries_per_index` its
+    backoffLimitPerIndex; None is unlimited. The pod `may_succeed` if an exit with 0 counts as work
+    done. If it `is_pinned`, the template sets nodeName.
     """
 
+    end: JobEnd | None = None
     retries: int | None = None
     retries_per_index: int | None = None
+    may_succeed: bool = False
     is_pinned: bool = False
-
-    @property
-    def counts_evictions(self) -> bool:
-        return self.retries is not None or self.retries_per_index is not None
 
 
 ReplacementPolicies = Mapping[tuple[str, str, str], ReplacementPolicy]

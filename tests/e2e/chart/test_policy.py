@@ -53,6 +53,7 @@ PLACEHOLDERS = "/api/v1/namespaces/springtide-placeholders/pods"
 AGENT, REPLICA, SUCCESSOR = f"{SYSTEM}/pods/agent", f"{TEAM}/pods/replica", f"{TEAM}/pods/successor"
 VOLUMES = "/api/v1/persistentvolumes"
 PYTORCH = "/apis/kubeflow.org/v1/namespaces/default/pytorchjobs"
+JOBS = "/apis/batch/v1/namespaces/default/jobs"
 RAY = "/apis/ray.io/v1/namespaces/default/rayjobs"
 MACHINES = "/apis/cluster.x-k8s.io/v1beta2/namespaces/default/machines"
 GROUPS = "/apis/scheduling.volcano.sh/v1beta1/namespaces/default/podgroups"
@@ -135,6 +136,7 @@ HARMFUL = {
     "a claim's volume": ("PATCH", f"{TEAM}/persistentvolumeclaims/data", {"spec": {"volumeName": "free"}}),
     "a PyTorchJob's pod template": ("PATCH", f"{PYTORCH}/train", {"spec": {"pytorchReplicaSpecs": {"Worker": {"template": {"spec": IMAGE}}}}}),
     "a PyTorchJob's run policy": ("PATCH", f"{PYTORCH}/train", {"spec": {"runPolicy": {"backoffLimit": 9}}}),
+    "a Job's successes": ("PATCH", f"{JOBS}/train/status", {"status": {"succeeded": 1}}),
     "a RayJob's command": ("PATCH", f"{RAY}/train", {"spec": {"entrypoint": "other"}}),
     "a PodGroup's queue": ("PATCH", f"{GROUPS}/train", {"spec": {"queue": "other"}}),
     "a Machine's start script": ("PATCH", f"{MACHINES}/real", {"spec": {"bootstrap": {"dataSecretName": "a"}}}),
@@ -178,6 +180,7 @@ NEEDED = [
     ("extender", "POST", LEASES, named("hami-scheduler")),
     ("extender", "PATCH", f"{SUCCESSOR}/status", {"status": PREEMPTED}),
     ("extender", "DELETE", REPLICA, None),
+    ("gang", "PATCH", f"{JOBS}/train/status", {"status": {"conditions": [{"type": "FailureTarget", "status": "True"}]}}),
     ("gang", "POST", f"{REPLICA}/binding", binding(annotations={"hccl/rankIndex": "0"})),
     ("gang", "PATCH", SUCCESSOR, labels(**{"pod-template-hash": "new"})),
     ("gang", "PATCH", f"{VOLUMES}/free", RESERVATION),
@@ -272,6 +275,9 @@ def add_objects(plane):
         install_crd(plane, version, kind, has_status=kind != "PodGroup")
         name = "real" if kind == "Machine" else "train"
         plane.create(path, named(name, apiVersion=version, kind=kind, spec=spec))
+    plane.create(
+        JOBS, named("train", spec={"template": {"spec": IMAGE | {"restartPolicy": "Never"}}})
+    )
     plane.create(f"{SYSTEM}/pods", plain_pod("agent", container=PRIVILEGED))
     own = {"labels": {"app": "chat", "pod-template-hash": "old"}}
     plane.create(f"{TEAM}/pods", plain_pod("replica", own))

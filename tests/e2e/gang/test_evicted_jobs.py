@@ -13,7 +13,7 @@ from tests.e2e.support.extender_process import EXECUTABLE
 from tests.e2e.support.intercepting_proxy import RequestMatcher
 from tests.e2e.support.peak_pools import OPTIONS, peak_bed
 from tests.support.harness.polling import consistently, eventually
-from tests.support.harness.victim_owners import FAIL_JOB, IGNORE
+from tests.support.harness.victim_owners import FAIL_JOB, FAIL_ON_1, IGNORE
 from tools.kubectl import find_kubectl
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(300)]
@@ -136,6 +136,7 @@ def test_a_job_that_ignores_disruptions_survives_ranks_that_exit_one_by_one(pool
     [
         ({"activeDeadlineSeconds": 3600}, "activeDeadlineSeconds"),
         ({"podFailurePolicy": {"rules": [FAIL_JOB]}}, "FailJob"),
+        ({"podFailurePolicy": {"rules": [FAIL_ON_1, IGNORE]}}, "FailJob"),
     ],
 )
 def test_a_job_that_no_method_saves_gets_a_warning(pool, spec, cause):
@@ -144,6 +145,70 @@ def test_a_job_that_no_method_saves_gets_a_warning(pool, spec, cause):
     pool.begin_peak()
 
     assert cause in eventually(pool.warnings, bool)[0]
+
+
+def with_one_worker_done(pool, pods=None, **spec):
+    """Start three independent workers, of which one then finds no more work."""
+    pool.train_job(3, pods, completionMode="NonIndexed", **{"completions": None} | spec)
+    first = pool.running()[0]
+    pool.bed.kubelets.end(first, 0)
+    eventually(lambda: counts(pool.stored()["status"]), (1, 0).__eq__)
+    del pool.home[first["spec"]["nodeName"]]
+
+
+@pytest.mark.parametrize(
+    ("pods", "spec"),
+    [
+        ({}, {"backoffLimit": 0}),
+        ({}, {"backoffLimit": 6}),
+        ({"exit_code": 0}, {"podFailurePolicy": {"rules": [IGNORE]}}),
+    ],
+    ids=["no-retry", "retries", "exit-0-with-policy"],
+)
+def test_a_work_queue_that_replaces_no_pod_fails_instead_of_completing(pool, pods, spec):
+    with_one_worker_done(pool, pods, **spec)
+
+    pool.begin_peak(2)
+
+    conditions = eventually(
+        lambda: pool.stored()["status"].get("conditions", ()), lambda found: len(found) == 2
+    )
+    assert (conditions[1]["type"], conditions[1]["reason"]) == ("Failed", "EvictionEndsJob")
+    assert any("no completions" in warning for warning in pool.warnings())
+
+
+def test_the_same_workers_return_if_their_job_has_completions(pool):
+    with_one_worker_done(pool, completions=3)
+
+    pool.begin_peak(3)
+    pool.end_peak()
+
+    eventually(pool.running, lambda pods: len(pods) == 2)
+    assert counts(pool.finish()) == (3, 0)
+    assert not pool.warnings()
+
+
+def test_a_work_queue_without_a_success_runs_again(pool):
+    pool.train_job(2, {"exit_code": 0}, completionMode="NonIndexed", completions=None)
+
+    pool.begin_peak(2)
+    pool.end_peak()
+
+    eventually(pool.running, lambda pods: len(pods) == 2)
+    assert counts(pool.finish()) == (2, 0)
+    assert not pool.warnings()
+
+
+def test_a_job_that_can_run_again_goes_before_the_last_workers_of_a_queue(pool):
+    with_one_worker_done(pool)
+    workers = pool.uids()
+    pool.add_nodes(1)
+    pool.apply("Job", pool.job_spec(2, {"app": "gang"}), name="gang")
+    eventually(lambda: pool.running("gang"), lambda pods: len(pods) == 2)
+
+    pool.begin_peak()
+
+    assert (pool.uids(), pool.running("gang"), pool.warnings()) == (workers, [], [])
 
 
 def test_the_job_of_a_cron_job_survives(pool):

@@ -355,16 +355,22 @@ async def test_local_cooldown_pauses_only_the_group_that_grew(is_local, calls):
 
 @pytest.mark.exhaustive
 @pytest.mark.parametrize(
-    ("priority", "annotations", "calls"),
-    [(-11, {}, REMOVED), (-10, {}, []), (-11, {SAFE_TO_EVICT: "false"}, [])],
+    ("kind", "priority", "annotations", "calls"),
+    [
+        ("ReplicaSet", -11, {}, REMOVED),
+        ("ReplicaSet", -10, {}, []),
+        ("ReplicaSet", -11, {SAFE_TO_EVICT: "false"}, []),
+        ("Job", -11, {}, []),
+        ("Job", -11, {SAFE_TO_EVICT: "true"}, REMOVED),
+    ],
 )
 @pytest.mark.virtual_time
-async def test_pod_below_the_priority_cutoff_keeps_no_node(priority, annotations, calls):
+async def test_pod_below_the_priority_cutoff_keeps_no_node(kind, priority, annotations, calls):
     cluster = AutoscaledCluster(a=ready_pool(1))
     cluster.deploy("backfill", 1, 24000, annotations, priority=priority)
     await cluster.run(5)
-    job = {"kind": "Job", "name": "backfill", "uid": "backfill", "controller": True}
-    patch_pods(cluster, "backfill", {"metadata": {"ownerReferences": [job]}})
+    owner = {"kind": kind, "name": "backfill", "uid": "backfill", "controller": True}
+    patch_pods(cluster, "backfill", {"metadata": {"ownerReferences": [owner]}})
     cluster.start(**FAST)
 
     await cluster.run(200)

@@ -17,7 +17,9 @@ from tests.support.harness.autoscaler import (
     POD_KIND,
     AutoscaledCluster,
 )
+from tests.support.harness.victim_owners import IGNORE
 
+SAFE = {SAFE_TO_EVICT: "true"}
 JOB = {"ownerReferences": [{"kind": "Job", "name": "train", "uid": "train", "controller": True}]}
 APPS = ("left", "right")
 
@@ -75,7 +77,7 @@ async def test_protected_pods_and_nodes_are_not_drained(kind, parts):
 @pytest.mark.exhaustive
 @pytest.mark.parametrize(("allowed", "calls"), [(1, [("a", -1)]), (0, [])])
 @pytest.mark.virtual_time
-async def test_add_on_that_tolerates_the_drain_ends_with_its_node(allowed, calls):
+async def test_add_on_that_tolerates_the_drain_is_evicted_within_its_budget(allowed, calls):
     cluster = AutoscaledCluster(a=Pool(target=2, boot_s=0, driver_s=0))
     cluster.deploy("busy", 1, 20000)
     await cluster.run(5)
@@ -89,7 +91,7 @@ async def test_add_on_that_tolerates_the_drain_ends_with_its_node(allowed, calls
     cluster.start()
     await cluster.run(900)
 
-    assert (cluster.cloud.calls, cluster.cluster.evicted) == (calls, [])
+    assert (cluster.cloud.calls, cluster.cluster.evicted) == (calls, ["typha"] * allowed)
 
 
 @pytest.mark.exhaustive
@@ -101,25 +103,34 @@ async def test_job_pods_are_evicted_if_allowed():
     await assert_removes(cluster, 1, skips_unknown_jobs=False)
 
 
-async def with_job(**spec):
+async def with_job(annotations=None, succeeded=0, **spec):
     """Return a running autoscaler, and two nodes that each have a pod of one Job."""
     cluster = await fragmented()
-    patch_all(cluster, POD_KIND, metadata=JOB)
+    patch_all(cluster, POD_KIND, metadata=JOB | {"annotations": annotations or {}})
     cluster.resources += (JOBS,)
     job = {"metadata": {"name": "train"}, "spec": {"template": {"spec": {}}, **spec}}
-    cluster.store.create(("batch", "jobs"), "default", job)
+    cluster.store.create(("batch", "jobs"), "default", job | {"status": {"succeeded": succeeded}})
     cluster.start(scale_down=ScaleDownOptions(manager=Manager.SPRINGTIDE))
     return cluster
 
 
+@pytest.mark.parametrize(
+    ("annotations", "options", "count"),
+    [
+        ({}, {"podFailurePolicy": {"rules": [IGNORE]}}, 0),
+        (SAFE, {}, 1),
+        (SAFE, {"succeeded": 1}, 0),
+        (SAFE, {"succeeded": 1, "completions": 3}, 1),
+    ],
+    ids=["ignores-disruptions", "safe", "work-queue", "counted"],
+)
 @pytest.mark.virtual_time
-async def test_pod_of_a_job_that_ignores_disruptions_is_evicted():
-    rule = {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}
-    cluster = await with_job(podFailurePolicy={"rules": [rule]})
+async def test_pod_of_a_job_is_evicted_only_if_it_is_safe_and_replaced(annotations, options, count):
+    cluster = await with_job(annotations, **options)
 
     await cluster.run(900)
 
-    assert (cluster.cloud.calls, len(cluster.cluster.evicted)) == ([("a", -1)], 1)
+    assert (cluster.cloud.calls, len(cluster.cluster.evicted)) == ([("a", -1)] * count, count)
 
 
 @pytest.mark.exhaustive

@@ -6,12 +6,13 @@ from springtide.wire.k8s.job_tracking import TRACKING_FINALIZER
 
 IGNORE = {"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}
 FAIL_JOB = {"action": "FailJob", "onExitCodes": {"operator": "NotIn", "values": [0]}}
+FAIL_ON_1 = {"action": "FailJob", "onExitCodes": {"operator": "In", "values": [1]}}
 IN_QUEUE = {"kueue.x-k8s.io/queue-name": "team"}
 _TEMPLATE = {"spec": {"containers": [{"name": "main", "image": "train:1"}]}}
 
 
-def job(**spec):
-    return _object("batch/v1", "Job", {"parallelism": 2, "template": _TEMPLATE, **spec})
+def job(status=None, **spec):
+    return _object("batch/v1", "Job", {"parallelism": 2, "template": _TEMPLATE, **spec}, status)
 
 
 def volcano_job(status, **spec):

@@ -69,8 +69,9 @@ def workload(kind, version, status=None, pod_spec=None, **spec):
     return item | {"spec": {"template": template, **spec}, "status": status or {}}
 
 
-def job(failed=0, **spec):
-    return workload("Job", "batch/v1", {"active": 1, "failed": failed}, **spec)
+def job(failed=0, succeeded=0, **spec):
+    status = {"active": 1, "failed": failed, "succeeded": succeeded}
+    return workload("Job", "batch/v1", status, **spec)
 
 
 def failure_policy(*rules):
@@ -454,17 +455,49 @@ def test_budget_must_cover_all_pods_of_a_node():
         (job(backoffLimitPerIndex=0), "JobRetriesExhausted"),
         (job(failed=9, backoffLimitPerIndex=1), REMOVED),
         (job(backoffLimit=0, **failure_policy(on_disruption("Ignore"))), REMOVED),
-        (job(**failure_policy(on_disruption("FailJob"))), "JobRetriesExhausted"),
+        (job(**failure_policy(on_disruption("FailJob"))), "EvictionEndsJob"),
+        (job(**failure_policy(on_exit("FailJob", "In", 1))), "EvictionEndsJob"),
+        (job(**failure_policy(on_disruption("Ignore"), on_exit("FailJob", "In", 1))), REMOVED),
+        (job(backoffLimit=0, **failure_policy(on_exit("Ignore", "In", 1, 137, 143))), REMOVED),
+        (
+            job(backoffLimit=0, **failure_policy(on_exit("Ignore", "In", 143))),
+            "JobRetriesExhausted",
+        ),
+        (job(parallelism=2), REMOVED),
+        (job(parallelism=2, succeeded=1), "EvictionEndsJob"),
+        (job(parallelism=2, completions=2, succeeded=1), REMOVED),
         (job(**failure_policy(on_exit("FailJob", "In", 42))), REMOVED),
         (
             job(**failure_policy(on_exit("FailJob", "NotIn", 42), on_disruption("Ignore"))),
-            "JobRetriesExhausted",
+            "EvictionEndsJob",
         ),
-        (job(podFailurePolicy={"rules": 1}), "JobRetriesExhausted"),
+        (job(podFailurePolicy={"rules": 1}), "EvictionEndsJob"),
     ],
 )
-def test_eviction_must_not_fail_a_job(owner, expected):
+def test_eviction_must_not_end_a_job_even_if_its_pod_is_safe_to_evict(owner, expected):
+    safe = web(owner="Job", meta={"annotations": {SAFE_TO_EVICT: "true"}})
+
+    assert outcome(two_nodes(safe, owner)) == expected
+
+
+@pytest.mark.parametrize(
+    ("owner", "expected"),
+    [
+        (job(), REMOVED),
+        (job(**failure_policy(on_disruption("Ignore"))), "JobCountsEviction"),
+        (job(podReplacementPolicy="Failed"), "JobCountsEviction"),
+    ],
+)
+def test_pod_stays_if_its_job_would_take_an_exit_with_0_for_success(owner, expected):
     assert outcome(two_nodes(web(owner="Job"), owner)) == expected
+
+
+@pytest.mark.parametrize(("limit", "expected"), [(1, "JobRetriesExhausted"), (2, REMOVED)])
+def test_pod_that_may_return_to_its_node_needs_two_retries(limit, expected):
+    meta = {"annotations": {SAFE_TO_EVICT: "true"}}
+    pod = web(owner="Job", meta=meta, tolerations=[{"operator": "Exists"}])
+
+    assert outcome(two_nodes(pod, job(backoffLimit=limit))) == expected
 
 
 def test_job_retries_are_summed_over_its_pods():

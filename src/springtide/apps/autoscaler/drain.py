@@ -4,9 +4,10 @@ Pods are listed from the API server each time, so a lagging cache cannot hide on
 """
 
 import asyncio
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Container, Iterable, Sequence
 from contextlib import suppress
 from functools import partial
+from itertools import filterfalse
 from math import inf
 from typing import Final
 
@@ -33,7 +34,12 @@ from springtide.edge.cluster import (
     pod_ref,
 )
 from springtide.engine.placement.account import by_falling_size
-from springtide.engine.scaledown.drainability import DrainCheck, check_drain, tolerates_drain
+from springtide.engine.scaledown.drainability import (
+    HANDOVER_TAINT,
+    DrainCheck,
+    check_drain,
+    tolerates_drain,
+)
 from springtide.engine.scaledown.eligibility import annotated_reasons
 from springtide.engine.scaledown.results import NodeRemoval
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
@@ -80,6 +86,7 @@ class NodeDrain:
         # The new pods of the evicted pods' owners, by UID.
         self._replacements: dict[str, Pod] = {}
         self._owners: set[str] = set()
+        self._tolerant: Sequence[Pod] = ()
         self._changed = asyncio.Event()
 
     async def run(self, taint_key: str, may_evict: Callable[[], bool]) -> None:
@@ -97,22 +104,24 @@ class NodeDrain:
         self.is_checked = True
 
         # 3. The scheduler never revises a choice, so no pod may take the place of a harder one.
-        #    A pod that tolerates the taint could return, so it ends with the node instead.
         taints = (Taint(key=taint_key, effect="NoSchedule"),)
-        pods = (*check.pods, *check.expendable)
-        staying = {pod.uid: pod for pod in pods if tolerates_drain(pod.spec, taints)}
-        for pod in self._in_order(check.pods):
-            if pod.uid not in staying:
-                await self._move(pod)
-        self.is_moved = not staying
-        for pod in check.expendable:
-            if pod.uid not in staying:
-                await self._evict(pod, self._options.eviction_s)
-        await self._wait_until_gone([pod for pod in pods if pod.uid not in staying])
-        await self._try_evictions(staying.values())
-        self.is_moved = self.is_empty = True
+        pods = (*self._in_order(check.pods), *check.expendable)
+        expendable = {pod.uid for pod in check.expendable}
+        tolerant = [pod for pod in pods if tolerates_drain(pod.spec, taints)]
+        others = [pod for pod in pods if not tolerates_drain(pod.spec, taints)]
+        await self._move_all(others, expendable)
+        self.is_moved = not tolerant
+        await self._wait_until_gone(others)
 
-        # 4. Daemons go last, because other pods need their networking and storage to shut down.
+        # 4. The replacement of a pod that tolerates the taint may return, and so would the next one.
+        #    It ends with the node instead, and the later it is created, the less it has served.
+        self._tolerant = tolerant
+        await self._move_all(tolerant, expendable)
+        self.is_moved = True
+        await self._wait_until_gone(tolerant)
+        self.is_empty = True
+
+        # 5. Daemons go last, because other pods need their networking and storage to shut down.
         # A node that is handed over stays for minutes, so they would only be recreated.
         for pod in check.daemon_pods if taint_key == DELETION_TAINT else ():
             default = "true" if check.pods else "false"
@@ -140,7 +149,21 @@ class NodeDrain:
         if reason := self._protection_reason():
             return reason
         # Pods may tolerate the taint, and a StatefulSet recreates a pod only once it is gone.
-        return _new_pod_reason(cache.pods_on(name), (*self._initial_pods, *self.removal.pods))
+        return self._new_pod_reason(cache.pods_on(name), self._known_pods)
+
+    @property
+    def _known_pods(self) -> Sequence[Pod]:
+        """Return the pods that were on the node when the drain was planned or began."""
+        return (*self._initial_pods, *self.removal.pods)
+
+    def _new_pod_reason(self, pods: Iterable[Pod], expected: Iterable[Pod]) -> str:
+        uids = {pod.uid for pod in expected}
+        returning = {pod.owner.uid for pod in self._tolerant if pod.owner} & self._owners
+        for pod in pods:
+            has_returned = pod.owner is not None and pod.owner.uid in returning
+            if not (pod.uid in uids or pod.is_daemon or pod.is_mirror or has_returned):
+                return f"pod {pod.key} was scheduled to it in the meantime"
+        return ""
 
     def _protection_reason(self) -> str:
         node = self._context.informers.cache.nodes.get(self.node.name, self.node)
@@ -175,7 +198,7 @@ class NodeDrain:
         if (
             reason := self._protection_reason()
             or check.blocker
-            or _new_pod_reason(check.pods, self.removal.pods)
+            or self._new_pod_reason(check.pods, self.removal.pods)
         ):
             raise DrainError(reason)
         await self._try_evictions((*check.pods, *check.expendable))
@@ -194,10 +217,19 @@ class NodeDrain:
         ranks = {pod.uid: rank for rank, pod in enumerate(self.removal.pods)}
         return sorted(pods, key=lambda pod: ranks[pod.uid])
 
+    async def _move_all(self, pods: Iterable[Pod], expendable: Container[str]) -> None:
+        for pod in pods:
+            if pod.uid in expendable:
+                await self._evict(pod, self._options.eviction_s)
+            else:
+                await self._move(pod)
+
     async def _move(self, pod: Pod) -> None:
         """Evict a pod and wait for its replacement, unless it has been deleted meanwhile."""
-        has_waited = await self._spare_last_ready(pod)
-        if (self.evicted or has_waited) and self.node.is_ready:
+        if self.evicted and self.node.is_ready:
+            await self._refresh()
+        # The pod may have become ready since the drain began.
+        if await self._spare_last_ready(self._remaining.get(pod.uid, pod)):
             await self._refresh()
         current = self._remaining.get(pod.uid)
         if current is None or current.is_terminating:
@@ -213,37 +245,57 @@ class NodeDrain:
             await self._wait_for_replacement(pod, earlier)
 
     async def _spare_last_ready(self, pod: Pod) -> bool:
-        """Wait while a service depends on this pod alone, because its others are still starting."""
-        clock = self._context.clock
-        deadline_s, has_waited = clock.monotonic_s() + self._options.readiness_s, False
-        while starting := self._starting_sibling(pod):
-            if clock.monotonic_s() >= deadline_s:
+        """Wait while a service depends on this pod alone, and return whether that was so."""
+        if not (pod.owner and pod.facts.is_service and pod.ready == "True" and self.node.is_ready):
+            return False
+        clock, has_waited = self._context.clock, False
+        deadline_s = clock.monotonic_s() + self._options.readiness_s
+        doomed: list[Pod] = []
+        while True:
+            siblings = self._siblings(pod)
+            staying = list(filterfalse(self._is_doomed, siblings))
+            if any(other.ready == "True" for other in staying):
+                return has_waited
+            # A doomed pod is still awaited when it is gone, because its successor is yet to come.
+            doomed = list(filter(self._is_doomed, siblings)) or doomed
+            starting = list(filter(self._is_starting, staying))
+            if not (starting or doomed):
+                return has_waited
+            # A pod that has returned to this node is replaced only when the node is gone.
+            is_futile = not starting and all(other.node_name == self.node.name for other in doomed)
+            if is_futile or clock.monotonic_s() >= deadline_s:
                 raise DrainError(
-                    f"pod {pod.key} is the last ready one of its owner, and {starting.name} has "
-                    "not become ready"
+                    f"pod {pod.key} is the last ready one of its owner, and "
+                    f"{(starting or doomed)[0].name} has not become ready on a node that stays"
                 )
             await asyncio.sleep(_POLL_S)
             has_waited = True
-        return has_waited
 
-    def _starting_sibling(self, pod: Pod) -> Pod | None:
-        """Return a new pod of the same owner that is not ready, if no other one is ready."""
-        if not (pod.owner and pod.facts.is_service and pod.ready == "True" and self.node.is_ready):
-            return None
+    def _siblings(self, pod: Pod) -> list[Pod]:
+        """Return the other pods of the same owner that are bound and not leaving."""
         cached = self._context.informers.cache.pods.values()
         siblings = {other.uid: other for other in cached if other.owner == pod.owner}
         siblings |= {uid: new for uid, new in self._replacements.items() if new.owner == pod.owner}
         for leaving in (pod, *self.evicted):
             siblings.pop(leaving.uid, None)
-        oldest_s, starting = self._context.wall_clock.unix_s() - self._options.readiness_s, None
-        for other in siblings.values():
-            if other.is_terminating or not other.node_name:
-                continue
-            if other.ready == "True":
-                return None
-            if other.uid in self._replacements or parse_timestamp(other.created) > oldest_s:
-                starting = other
-        return starting
+        bound = (other for other in siblings.values() if other.node_name)
+        return [other for other in bound if not (other.is_terminating or other.is_finished)]
+
+    def _is_starting(self, pod: Pod) -> bool:
+        oldest_s = self._context.wall_clock.unix_s() - self._options.readiness_s
+        return pod.uid in self._replacements or parse_timestamp(pod.created) > oldest_s
+
+    def _is_doomed(self, pod: Pod) -> bool:
+        """Return whether a pod ends with its node: that is gone, or was tainted before the pod came."""
+        if pod.node_name == self.node.name:
+            return all(pod.uid != other.uid for other in self._known_pods)
+        node = self._context.informers.cache.nodes.get(pod.node_name)
+        if node is None:
+            return True
+        for taint in node.taints:
+            if taint.key in {DELETION_TAINT, HANDOVER_TAINT} and taint.value.isdecimal():
+                return parse_timestamp(pod.created) > float(taint.value)
+        return False
 
     async def _evict(self, pod: Pod, retry_s: float) -> bool:
         """Return whether the pod still existed."""
@@ -337,7 +389,7 @@ class NodeDrain:
 
     async def _refresh(self) -> None:
         pods = await self._list_pods()
-        if reason := _new_pod_reason(pods, self._initial_pods):
+        if reason := self._new_pod_reason(pods, self._initial_pods):
             raise DrainError(reason)
         self._remaining = {pod.uid: pod for pod in pods}
 
@@ -372,11 +424,3 @@ class NodeDrain:
                 scope=scope or WatchScope(fields=f"spec.nodeName={self.node.name}"),
             )
         return pods
-
-
-def _new_pod_reason(pods: Iterable[Pod], expected: Iterable[Pod]) -> str:
-    uids = {pod.uid for pod in expected}
-    for pod in pods:
-        if pod.uid not in uids and not pod.is_daemon and not pod.is_mirror:
-            return f"pod {pod.key} was scheduled to it in the meantime"
-    return ""

@@ -11,6 +11,7 @@ from springtide.base import kueue_keys
 from springtide.base.formatting import join_truncated
 from springtide.engine.gang_scheduler.services import is_service
 from springtide.engine.placement.demand import Demands
+from springtide.model.disruption import JobEnd
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.kueue import NEVER
 from springtide.model.pod import Pod
@@ -25,7 +26,7 @@ from springtide.state.pod_owners import PodOwners, workload_name
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.installation import Deployment
-from springtide.wire.k8s.replacements import eviction_action
+from springtide.wire.k8s.replacements import Removal, pod_loss
 
 _CONTROLLER_LABELS: Final = {
     "app.kubernetes.io/name": "kueue",
@@ -183,14 +184,11 @@ def _check_failure_policies(decoded: DecodedInput) -> Iterator[Finding]:
         ):
             continue
         parent = owners.parent(entry)
-        terms = victims.terms.get(parent.key) if parent else None
+        terms = victims.terms_of(parent.key) if parent else None
         if terms and terms.restarts_jobs:
             continue
         is_queued = entry.uid in queued or owners.outermost(entry).uid in queued
-        if (
-            is_queued
-            and eviction_action(job.spec.pod_failure_policy, is_suspension=True) == "FailJob"
-        ):
+        if is_queued and pod_loss(job, Removal.SUSPENSION).end is JobEnd.FAIL_RULE:
             message = (
                 "A FailJob rule of its podFailurePolicy can end it when Kueue suspends it for a "
                 "peak. Its pods then lack the condition DisruptionTarget."

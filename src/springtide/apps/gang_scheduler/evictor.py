@@ -1,4 +1,7 @@
-"""Evicts the pods of a job so that the job runs again, whatever its pods' exit codes are."""
+"""Evicts the pods of a job so that the job runs again, whatever its pods' exit codes are.
+
+A job that cannot run again fails, and does not pass for a success.
+"""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable, Sequence
@@ -8,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from springtide.apps.gang_scheduler import job_tracking, suspensions
+from springtide.apps.gang_scheduler import job_tracking, suspensions, work_queues
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
 from springtide.apps.gang_scheduler.eviction_log import TellOwner
 from springtide.edge.cluster import (
@@ -46,29 +49,36 @@ class Evictor:
         `note` gets each eviction that has taken effect, perhaps more than once.
         """
         warn = partial(self._tell_owner, job, evictions[0].task.pod, "EvictionEndsJob")
-        owners = VictimOwners(self._context.informers.eviction_terms)
+        owners = VictimOwners(self._context.informers.eviction_terms.get)
         pods = [eviction.task.pod for eviction in evictions]
         tracked = [item for item in evictions if job_tracking.is_job_pod(item.task.pod)]
         # After a fault, an operator's own restart policy applies, and some pods may have to stay.
         is_fault = evictions[0].reason is EvictionReason.FAULT
         suspended = None if is_fault else suspensions.owner_to_suspend(job, pods, owners)
+        terms = owners.of(pods[0])
+        failing = terms if terms and terms.completes_unfinished else None
 
         # 1. Evict as a dry run, so that a job whose budget refuses is left as it is.
-        if suspended:
+        if suspended or failing:
             await self._each(self._dry_run, [task.pod for task in job.running])
         stored = await self._each(self._check, tracked)
 
         # 2. Hide the end of every pod before any is evicted, because ranks crash when a peer leaves.
+        #    A Job that would not replace its pods has to show their loss instead.
         try:
+            is_stopped = False
             if suspended:
-                (is_new,) = await self._each(
-                    partial(suspensions.suspend, self._context), [suspended]
-                )
-                # The operator now deletes every pod, perhaps before its eviction arrives.
-                if is_new:
-                    for task in job.running:
-                        note(replace(evictions[0], task=task))
-            await self._each(self._untrack, stored)
+                suspend = partial(suspensions.suspend, self._context)
+                (is_stopped,) = await self._each(suspend, [suspended])
+            elif failing and any(pod and pod.is_live for _, pod in stored):
+                fail = partial(work_queues.fail_job, self._context)
+                (is_stopped,) = await self._each(fail, [failing])
+            # The owner now deletes every pod, perhaps before its eviction arrives.
+            if is_stopped:
+                for task in job.running:
+                    note(replace(evictions[0], task=task))
+            if not failing:
+                await self._each(self._untrack, stored)
         except (ForbiddenError, InvalidObjectError) as error:
             if isinstance(error, UnauthorizedError):
                 raise

@@ -101,7 +101,7 @@ class GangPlanner:
         self._context = context
         self._prepare = prepare
         self._inputs = GangInputBuilder()
-        self._owners = VictimOwners(context.informers.eviction_terms)
+        self._owners = VictimOwners(context.informers.eviction_terms.get)
         self._unconfirmed: Sequence[PlannedBind] = ()
         self._partial_gangs = PartialGangs()
         self._recount_wait = RecountWait()

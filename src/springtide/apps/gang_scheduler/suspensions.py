@@ -83,7 +83,7 @@ class Resumptions:
         self._since_s = {terms.uid: self._since_s.get(terms.uid, now_s) for terms in marked}
         if not marked:
             return
-        owners, with_pods = VictimOwners({terms.key: terms for terms in marked}), set()
+        owners, with_pods = VictimOwners({terms.key: terms for terms in marked}.get), set()
         for pod in informers.cache.pods.values():
             if pod.node_name and (owner := owners.of(pod)):
                 with_pods.add(owner.uid)

@@ -213,7 +213,7 @@ class PodPredictions:
             return None
         from springtide.apps.why.causes.gang_forecast import ForecastAnswers  # noqa: PLC0415 - slow to load
 
-        return ForecastAnswers(forecast, self._evaluation.decoded.device_objects)
+        return ForecastAnswers(forecast, self._evaluation.decoded)
 
 
 def is_unplaced(entry: PodWhy) -> bool:

@@ -297,12 +297,14 @@ class ShortfallReport(msgspec.Struct, frozen=True, kw_only=True, rename="camel")
 class Victim(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """A workload or bare pod, named `Kind/namespace/name`, that is preempted for a job.
 
-    It loses this many `pods`, which hold this many `devices`.
+    It loses this many `pods`, which hold this many `devices`. A job `may_end` for good
+    instead of running again.
     """
 
     job: str
     pods: int
     devices: int = 0
+    may_end: bool = False
 
 
 class JobWhy(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):

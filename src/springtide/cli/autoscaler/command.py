@@ -270,9 +270,7 @@ class _AutoscalerGroup(SuggestingGroup):
     "true",
     "Keep nodes with pods of custom controllers.",
 )
-@_boolean(
-    "--skip-nodes-with-job-pods", "true", "Keep nodes with pods of Jobs that may lose a retry."
-)
+@_boolean("--skip-nodes-with-job-pods", "true", "Keep nodes with Jobs' pods, unless safe to evict.")
 @_boolean(
     "--scale-down-allow-smaller-devices",
     "false",

@@ -78,7 +78,7 @@ def eviction_orders(
     All of them are cordoned first. Each ordered pod is evicted when all earlier ones have been
     replaced. The conditions of `order_obstacles` apply.
     """
-    # A pod that ends with its node cannot take its turn.
+    # A pod that may return to its node goes last, and so cannot take its turn.
     ordered = {
         name: pods
         for name, pods in ordered.items()

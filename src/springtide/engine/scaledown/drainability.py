@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import lru_cache
+from itertools import repeat
 from math import inf
 from operator import attrgetter
 from typing import Final, Self
@@ -286,7 +287,10 @@ class DrainRules:
         if pod.owner is None or pod.is_terminating:
             return
         yield from self._replacement_reasons(pod)
-        # Such a pod is not evicted, but ends with its node. That is too abrupt for a device's work.
+        # A low priority does not make a Job's result expendable either.
+        if safety != "true" and pod.owner.kind == "Job" and options.skips_unknown_jobs:
+            yield from self._job_reasons(pod, options)
+        # Its replacement may return, and end with the node. That is too abrupt for a device's work.
         is_cautious = safety != "true" and options.manager is not Manager.KARPENTER
         if is_cautious and tolerates_drain(pod.spec) and _has_devices(pod.spec):
             yield BlockingReason.TOLERATES_DRAIN
@@ -323,20 +327,25 @@ class DrainRules:
             yield BlockingReason.NOT_SAFE_TO_EVICT
         if options.skips_local_storage and not is_timed and _kept_volumes(pod):
             yield BlockingReason.LOCAL_STORAGE
-        if owner and owner.kind == "Job" and options.skips_unknown_jobs:
-            policy = self._policy_of(pod)
-            if policy is None:
-                yield BlockingReason.JOB_UNKNOWN
-            elif options.manager is Manager.SPRINGTIDE and policy.counts_evictions:
-                yield BlockingReason.JOB_COUNTS
+
+    def _job_reasons(self, pod: Pod, options: ScaleDownOptions) -> Iterator[BlockingReason]:
+        """Apply the rules for a Job's pod that does not say that it is safe to evict."""
+        policy = self._policy_of(pod)
+        # Any Job counts a success if its pod exits with 0 before the Job has seen the eviction.
+        if options.manager is Manager.SPRINGTIDE or (policy and policy.may_succeed):
+            yield BlockingReason.JOB_COUNTS
+        elif policy is None:
+            yield BlockingReason.JOB_UNKNOWN
 
     def _replacement_reasons(self, pod: Pod) -> Iterator[BlockingReason]:
         """Yield why no working pod may take this one's place on another node."""
         if self._replacements and (policy := self._policy_of(pod)):
-            failures, limit = pod.annotations.get(_INDEX_FAILURES, ""), policy.retries_per_index
             if policy.is_pinned:
                 yield BlockingReason.PINNED
-            if limit is not None and (float(failures) if failures.isdecimal() else 0) >= limit:
+            if policy.end:
+                yield BlockingReason.JOB_ENDS
+            limit = policy.retries_per_index
+            if limit is not None and _index_failures(pod) + _lost_pods(pod) > limit:
                 yield BlockingReason.JOB_RETRIES
         if pod.uid in self._denials:
             yield BlockingReason.DENIED
@@ -356,11 +365,11 @@ class DrainRules:
         return policy
 
     def _retried_job(self, pod: Pod) -> Iterator[str]:
-        """Yield the key of the Job that would count the pod's eviction as a failure."""
+        """Yield the key of the pod's Job for each failure that the Job would count."""
         if pod.owner and pod.owner.kind == "Job" and not (pod.is_finished or pod.is_terminating):
             key = f"Job/{pod.namespace}/{pod.owner.name}"
             if key in self.allowed:
-                yield key
+                yield from repeat(key, _lost_pods(pod))
 
     def is_undisruptable(self, pod: Pod) -> bool:
         """Apply Karpenter's annotation: "true", or a duration from the pod's start."""
@@ -396,6 +405,16 @@ def returns_disruption(pod: Pod) -> bool:
     """Return whether a drain can wait for the pod's replacement to restore its budget."""
     is_replica = pod.owner is not None and pod.owner.kind in _BUILT_IN and pod.facts.is_service
     return is_replica and pod.ready == "True" and not tolerates_drain(pod.spec)
+
+
+def _lost_pods(pod: Pod) -> int:
+    """Return how many pods a drain may cost the owner. A replacement that returns is lost too."""
+    return 2 if tolerates_drain(pod.spec) else 1
+
+
+def _index_failures(pod: Pod) -> float:
+    text = pod.annotations.get(_INDEX_FAILURES, "")
+    return float(text) if text.isdecimal() else 0
 
 
 def _kept_volumes(pod: Pod) -> list[str]:

@@ -50,7 +50,7 @@ class ScaleDownOptions(msgspec.Struct, frozen=True, kw_only=True):
     skips_local_storage: bool = True
     skips_custom_controllers: bool = True
     skips_unknown_jobs: bool = True
-    """Keeps the pods of Jobs whose retries are unknown. Springtide also spends no known retry."""
+    """Keeps the pods of Jobs unless they are safe to evict. Other autoscalers may spend a retry."""
     allows_smaller_devices: bool = False
     replicas_min: int = 0
     parallelism_max: int = 10

@@ -62,6 +62,7 @@ class BlockingReason(StrEnum):
     REPLICA = "ProtectedReplica"
     NOTEBOOK = "Notebook"
     SEVERAL_BUDGETS = "MultiplePdbs"
+    JOB_ENDS = "EvictionEndsJob"
     JOB_RETRIES = "JobRetriesExhausted"
     JOB_UNKNOWN = "JobRetriesUnknown"
     JOB_COUNTS = "JobCountsEviction"
@@ -123,9 +124,10 @@ _MESSAGES: Final[dict[Rule, str]] = {
     BlockingReason.REPLICA: "is a protected stateful replica",
     BlockingReason.NOTEBOOK: "is a notebook, whose memory would be lost",
     BlockingReason.SEVERAL_BUDGETS: "cannot be evicted, because it has several PodDisruptionBudgets",
+    BlockingReason.JOB_ENDS: "belongs to a Job that its eviction may end",
     BlockingReason.JOB_RETRIES: "belongs to a Job that its eviction may fail",
     BlockingReason.JOB_UNKNOWN: "belongs to a Job whose remaining retries are unknown",
-    BlockingReason.JOB_COUNTS: "belongs to a Job that counts an eviction as a failure",
+    BlockingReason.JOB_COUNTS: "belongs to a Job that may count an eviction as a failure or a success",
     BlockingReason.PINNED: "has a template that sets nodeName",
     BlockingReason.DENIED: "has a replacement that admission would deny",
     BlockingReason.UNKNOWN_FIELD: "has a field that Springtide does not know",
@@ -137,10 +139,6 @@ _MESSAGES: Final[dict[Rule, str]] = {
 }
 
 _SAFE: Final = "cluster-autoscaler.kubernetes.io/safe-to-evict"
-_IGNORE_DISRUPTIONS: Final = (
-    "Give the Jobs a podFailurePolicy that ignores DisruptionTarget. "
-    "Their pods must not exit with 0 on SIGTERM."
-)
 REMEDIES: Final[dict[Rule, str]] = {
     UnremovableReason.DISABLED: "Remove the nodes' scale-down-disabled annotation.",
     UnremovableReason.DO_NOT_DISRUPT: "Remove the nodes' karpenter.sh/do-not-disrupt annotation.",
@@ -157,8 +155,8 @@ REMEDIES: Final[dict[Rule, str]] = {
     BlockingReason.BUDGET: "Let the PodDisruptionBudgets allow more disruptions, or add replicas.",
     BlockingReason.NOTEBOOK: f"Stop the notebooks. If their memory may be lost, annotate their pods {_SAFE}=true.",
     BlockingReason.SEVERAL_BUDGETS: "Select each pod with one PodDisruptionBudget only.",
-    BlockingReason.JOB_RETRIES: _IGNORE_DISRUPTIONS,
-    BlockingReason.JOB_COUNTS: _IGNORE_DISRUPTIONS,
+    BlockingReason.JOB_RETRIES: "Raise the backoffLimit of the Jobs.",
+    BlockingReason.JOB_COUNTS: f"If the pods may start again, and fail on SIGTERM, annotate them {_SAFE}=true.",
     BlockingReason.PINNED: "Remove nodeName from the pods' templates.",
     BlockingReason.UNKNOWN_FIELD: "Upgrade Springtide, or do without the field.",
     BlockingReason.TOLERATES_DRAIN: f"Narrow the pods' tolerations, or annotate them {_SAFE}=true.",

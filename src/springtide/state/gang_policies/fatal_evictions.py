@@ -1,6 +1,7 @@
 """Tells when an eviction may end its victim for good, instead of making it wait."""
 
-from collections.abc import Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from functools import cache
 from typing import Final
 
 import msgspec
@@ -9,6 +10,7 @@ from springtide.model.pod import Pod
 from springtide.wire.k8s.controllers.kind import ANY_ROLE
 from springtide.wire.k8s.controllers.table import JOB_SET, TABLE, row_of
 from springtide.wire.k8s.eviction_terms import TERMS_KINDS, EvictionTerms, eviction_terms
+from springtide.wire.k8s.replacements import Removal
 from springtide.wire.k8s.workloads import WorkloadEntry, WorkloadKey
 
 _NO_CONTROLLER: Final = "it has no controller, so nothing recreates it; run it as a Job."
@@ -19,14 +21,20 @@ _GROUPS: Final = {
 
 
 class VictimOwners(msgspec.Struct, frozen=True):
-    """The jobs that own possible victims. Nothing is said about a job that is not in `terms`."""
+    """The jobs that own possible victims. Nothing is said about a job without terms."""
 
-    terms: Mapping[WorkloadKey, EvictionTerms]
+    terms_of: Callable[[WorkloadKey], EvictionTerms | None]
 
     @classmethod
-    def of_workloads(cls, workloads: Mapping[WorkloadKey, WorkloadEntry]) -> VictimOwners:
-        entries = (entry for key, entry in workloads.items() if key[:2] in TERMS_KINDS)
-        return cls({entry.key: eviction_terms(entry) for entry in entries})
+    def of_workloads(
+        cls, workloads: Mapping[WorkloadKey, WorkloadEntry], removal: Removal = Removal.UNTRACKED
+    ) -> VictimOwners:
+        @cache
+        def terms_of(key: WorkloadKey) -> EvictionTerms | None:
+            entry = workloads.get(key)
+            return eviction_terms(entry, removal) if entry and key[:2] in TERMS_KINDS else None
+
+        return cls(terms_of)
 
     def of(self, pod: Pod) -> EvictionTerms | None:
         """Return the terms of the job that owns a pod, directly or through its own cluster."""
@@ -35,12 +43,12 @@ class VictimOwners(msgspec.Struct, frozen=True):
             return None
         if row := _BY_CLUSTER.get(owner.kind):
             key = WorkloadKey(row.group, row.kind, pod.namespace, row.parent_name(owner))
-            terms = self.terms.get(key)
+            terms = self.terms_of(key)
             # A suspended job no longer names the cluster whose pods are still ending.
             return terms if terms and terms.cluster in {owner.name, ""} else None
         # A Volcano Job and a Kubernetes Job may have the same name.
         for group in _GROUPS.get(owner.kind, ()):
-            terms = self.terms.get(WorkloadKey(group, owner.kind, pod.namespace, owner.name))
+            terms = self.terms_of(WorkloadKey(group, owner.kind, pod.namespace, owner.name))
             if terms and (terms.uid == owner.uid or not (terms.uid and owner.uid)):
                 return terms
         return None
@@ -69,7 +77,7 @@ class VictimOwners(msgspec.Struct, frozen=True):
         name = pod.labels.get(JOB_SET.name_labels[0])
         if name is None:
             return False
-        job_set = self.terms.get(WorkloadKey(JOB_SET.group, JOB_SET.kind, pod.namespace, name))
+        job_set = self.terms_of(WorkloadKey(JOB_SET.group, JOB_SET.kind, pod.namespace, name))
         return job_set is None or job_set.restarts_jobs
 
 

@@ -39,12 +39,15 @@ class TrackedPod(ApiStruct, frozen=True):
     metadata: _Metadata
     status: _Status = _Status()
 
+    @property
+    def is_live(self) -> bool:
+        return self.status.phase in _LIVE_PHASES and not self.metadata.deletion_timestamp
+
 
 def untrack_patch(pod: TrackedPod) -> Patch | None:
     """Return the patch that hides a pod's end. A pod that has already ended by itself counts."""
     metadata = pod.metadata
-    is_live = pod.status.phase in _LIVE_PHASES and not metadata.deletion_timestamp
-    if not is_live or TRACKING_FINALIZER not in metadata.finalizers:
+    if not pod.is_live or TRACKING_FINALIZER not in metadata.finalizers:
         return None
     others = [name for name in metadata.finalizers if name != TRACKING_FINALIZER]
     return {"metadata": {"finalizers": others, "labels": {UNTRACKED_LABEL: MARK_VERSION}}}

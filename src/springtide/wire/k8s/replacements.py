@@ -1,11 +1,12 @@
 """Reads from workloads what happens when one of their pods is evicted."""
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
+from enum import Enum, auto
 from typing import Final
 
 import msgspec
 
-from springtide.model.disruption import ReplacementPolicies, ReplacementPolicy
+from springtide.model.disruption import JobEnd, ReplacementPolicies, ReplacementPolicy
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.decode_cache import decode_typed, is_present
 from springtide.wire.k8s.kinds import DECODERS
@@ -13,11 +14,23 @@ from springtide.wire.k8s.schema import ApiStruct
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 _DEFAULT_BACKOFF_LIMIT: Final = 6
-_SIGNAL_EXIT_CODES: Final = (137, 143)
-"""SIGKILL and SIGTERM."""
+_FAILURE_EXIT_CODES: Final = (1, 137, 143)
+"""A launcher that handles SIGTERM or a rank whose peer has left, then SIGKILL and SIGTERM."""
+
+
+class Removal(Enum):
+    """How a pod is taken from its Job."""
+
+    EVICTION = auto()
+    """By a drain or by kube-scheduler. The Job counts the pod, which has DisruptionTarget."""
+    UNTRACKED = auto()
+    """By the gang scheduler. The pod has DisruptionTarget too, but the Job does not count it."""
+    SUSPENSION = auto()
+    """By Kueue. The Job does not count the pod, which lacks DisruptionTarget."""
 
 
 class _ExitCodes(ApiStruct, frozen=True):
+    container_name: str | None = None
     operator: str = "In"
     values: tuple[int, ...] = ()
 
@@ -45,7 +58,7 @@ def replacement_policies(workloads: Iterable[WorkloadEntry]) -> ReplacementPolic
         if isinstance(obj, schema.CustomResource):
             continue
         if isinstance(obj, schema.Job):
-            policies[key] = _job_policy(obj)
+            policies[key] = pod_loss(obj, Removal.EVICTION)
         elif obj.spec.template.spec.node_name:
             policies[key] = ReplacementPolicy(is_pinned=True)
     return policies
@@ -53,46 +66,74 @@ def replacement_policies(workloads: Iterable[WorkloadEntry]) -> ReplacementPolic
 
 def decode_job_policy(data: msgspec.Raw) -> ReplacementPolicy:
     """Return the policy of one Job of a list or watch."""
-    return _job_policy(decode_typed(data, DECODERS["batch", "Job"]))
+    return pod_loss(decode_typed(data, DECODERS["batch", "Job"]), Removal.EVICTION)
 
 
-def _job_policy(job: schema.Job) -> ReplacementPolicy:
-    if job.spec.template.spec.node_name:
-        return ReplacementPolicy(is_pinned=True)
-    spec, action = job.spec, eviction_action(job.spec.pod_failure_policy)
-    if action == "Ignore":
-        return ReplacementPolicy()
-    if action != "Count":
-        return ReplacementPolicy(retries=0)
+def pod_loss(job: schema.Job, removal: Removal) -> ReplacementPolicy:
+    """Return the worst that the loss of a pod does to its Job, for the exit codes 0, 1, 137 and 143."""
+    spec = job.spec
+    is_pinned = bool(spec.template.spec.node_name)
+    if has_stopped_creating(job, job.status.succeeded):
+        return ReplacementPolicy(end=JobEnd.UNFINISHED, is_pinned=is_pinned)
+
+    # Unlike the limits on failures, `getFailJobMessage` also looks at pods that are not counted.
+    actions = set(_failure_actions(job, removal))
+    if "FailJob" in actions:
+        return ReplacementPolicy(end=JobEnd.FAIL_RULE, is_pinned=is_pinned)
+    if removal is not Removal.EVICTION:
+        return ReplacementPolicy(is_pinned=is_pinned)
+    if not actions <= {"Count", "Ignore"}:
+        return ReplacementPolicy(end=JobEnd.FAIL_RULE, is_pinned=is_pinned)
+
+    # As `isPodFailed`: a deleted pod has failed at once, unless the Job waits for its final phase.
+    # No rule applies to a pod that then exits with 0.
+    may_succeed = is_present(spec.pod_failure_policy) or spec.pod_replacement_policy == "Failed"
+    if actions == {"Ignore"}:
+        return ReplacementPolicy(may_succeed=may_succeed, is_pinned=is_pinned)
     limit = spec.backoff_limit
     if limit is None and spec.backoff_limit_per_index is None:
         limit = _DEFAULT_BACKOFF_LIMIT
     return ReplacementPolicy(
         retries=None if limit is None else limit - job.status.failed,
         retries_per_index=spec.backoff_limit_per_index,
+        may_succeed=may_succeed,
+        is_pinned=is_pinned,
     )
 
 
-def eviction_action(raw: msgspec.Raw, *, is_suspension: bool = False) -> str:
-    """Return the worst action that a podFailurePolicy may take for an evicted pod.
+def has_stopped_creating(job: schema.Job, succeeded: int) -> bool:
+    """Return whether a work queue, a Job without `completions`, has had its first success.
 
-    The pods of a suspended Job do not get the condition DisruptionTarget.
+    It then creates no pod any more, and is Complete when its pods are gone, however they ended.
     """
+    return job.spec.completions is None and succeeded > 0
+
+
+def _failure_actions(job: schema.Job, removal: Removal) -> Iterator[str]:
+    """Yield each action that the podFailurePolicy may take, as `matchPodFailurePolicy`."""
+    raw = job.spec.pod_failure_policy
     try:
         policy = msgspec.json.decode(raw, type=_FailurePolicy | None) if is_present(raw) else None
     except msgspec.DecodeError:
-        return "FailJob"
-    may_count = False
-    for rule in policy.rules if policy else ():
-        if codes := rule.on_exit_codes:
-            # The exit code is not known in advance, so a later rule may apply instead.
-            is_in = codes.operator == "In"
-            may_match = any((code in codes.values) == is_in for code in _SIGNAL_EXIT_CODES)
-            if may_match and rule.action.startswith("Fail"):
-                return rule.action
-            may_count |= may_match and rule.action == "Count"
-        elif not is_suspension and _ConditionPattern("DisruptionTarget") in (
-            rule.on_pod_conditions or ()
-        ):
-            return "Count" if may_count and rule.action == "Ignore" else rule.action
-    return "Count"
+        yield "FailJob"
+        return
+    has_one_container = len(job.spec.template.spec.containers) == 1
+    for code in _FAILURE_EXIT_CODES:
+        for rule in policy.rules if policy else ():
+            if _matches(rule, code, removal):
+                yield rule.action
+                # A named container may exit with 0 while another one fails.
+                if has_one_container or not (
+                    rule.on_exit_codes and rule.on_exit_codes.container_name
+                ):
+                    break
+        else:
+            yield "Count"
+
+
+def _matches(rule: _FailureRule, code: int, removal: Removal) -> bool:
+    if codes := rule.on_exit_codes:
+        return (code in codes.values) == (codes.operator == "In")
+    if removal is Removal.SUSPENSION:
+        return False
+    return _ConditionPattern("DisruptionTarget") in (rule.on_pod_conditions or ())

@@ -167,7 +167,9 @@ class _Anonymizer:
         result: Object = {}
         key = value.get("key")
         for name, item in value.items():
-            if name == "values" and isinstance(item, list):
+            if name == "values" and field == "onExitCodes" and isinstance(item, list):
+                result[name] = [code for code in item if isinstance(code, int)]
+            elif name == "values" and isinstance(item, list):
                 result[name] = [self._labels.value(str(key), entry) for entry in item]
             elif name == "value" and ("key" in value or "operator" in value):
                 result[name] = self._labels.value(str(key), item)

@@ -18,6 +18,7 @@ from tests.support.harness.victim_owners import IN_QUEUE, job, own, pytorch_job
 
 pytestmark = pytest.mark.virtual_time
 RANKS = ["low-0", "low-1", "low-2"]
+FAILING = ("FailureTarget", "EvictionEndsJob")
 SUSPENDED = {"conditions": [{"type": "Suspended", "status": "True"}]}
 
 
@@ -107,7 +108,42 @@ async def test_a_job_that_may_end_gets_a_warning():
     assert warning.startswith("Job/default/low may end for good: its activeDeadlineSeconds")
 
 
-@pytest.mark.parametrize("owner", [job(), pytorch_job("Never")], ids=["Job", "PyTorchJob"])
+@pytest.mark.parametrize("completions", [None, 4], ids=["work-queue", "counted"])
+async def test_only_a_job_that_replaces_no_pod_fails_and_keeps_counting(completions):
+    live, is_queue = Victims(job({"succeeded": 1}, completions=completions)), completions is None
+
+    async with live.running():
+        live.peak()
+        await sleep(5)
+
+    conditions = live.get("low", "Job")["status"].get("conditions", ())
+    assert [(c["type"], c["reason"]) for c in conditions] == [FAILING] * is_queue
+    assert live.leaving() == ["low-2"]
+    assert ("low-2" in live.tracked()) == is_queue
+    assert len(live.warnings()) == is_queue
+
+
+async def test_a_work_queue_whose_pods_succeed_just_before_their_eviction_does_not_fail():
+    live = Victims(job({"succeeded": 1}))
+    evict = live.evict
+
+    async def succeed(pod, *, is_dry_run=False):
+        live.change(pod.name, {"status": {"phase": "Succeeded"}})
+        await evict(pod, is_dry_run=is_dry_run)
+
+    live.evict = succeed
+    async with live.running():
+        live.peak()
+        await sleep(5)
+
+    assert "conditions" not in live.get("low", "Job")["status"]
+
+
+@pytest.mark.parametrize(
+    "owner",
+    [job(), job({"succeeded": 1}), pytorch_job("Never")],
+    ids=["Job", "work-queue", "PyTorchJob"],
+)
 async def test_a_job_is_left_as_it_is_if_a_budget_refuses_one_pod(owner):
     live = Victims(owner)
     live.store.protected.add("low-2")

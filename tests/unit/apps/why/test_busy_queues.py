@@ -152,7 +152,7 @@ def test_a_job_starts_after_preemption(ask, flags, expected):
         "StartsAfterPreemption",
         "Kueue",
     )
-    assert job["victims"] == [{"job": "Job/ml/y", "pods": 1, "devices": 8}]
+    assert job["victims"] == [{"job": "Job/ml/y", "pods": 1, "devices": 8, "mayEnd": False}]
 
 
 def test_victims_free_the_quota_of_their_namespace(ask):

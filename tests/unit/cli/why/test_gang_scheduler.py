@@ -27,7 +27,7 @@ from tests.support.harness.gang_cluster import config_map
 from tests.support.harness.reports import Reports
 
 GANG = "springtide-gang"
-TRAIN = {"job": "Job/default/train", "pods": 2, "devices": 16}
+TRAIN = {"job": "Job/default/train", "pods": 2, "devices": 16, "mayEnd": False}
 EVICTED = "evicted for default/chat; its nodes are busy"
 NODES = [gpu_node("a"), gpu_node("b")]
 

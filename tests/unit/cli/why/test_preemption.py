@@ -13,8 +13,8 @@ CLUSTER = [
     stored_pod("sweep-1", 4, node="a", owner="sweep", priority=1),
     stored_pod("spare", node="b", priority=-1),
 ]
-SWEEP = {"job": "Job/default/sweep", "pods": 2, "devices": 8}
-SPARE = {"job": "Pod/default/spare", "pods": 1, "devices": 8}
+SWEEP = {"job": "Job/default/sweep", "pods": 2, "devices": 8, "mayEnd": False}
+SPARE = {"job": "Pod/default/spare", "pods": 1, "devices": 8, "mayEnd": True}
 
 
 @pytest.fixture

@@ -10,6 +10,7 @@ from springtide.wire.source import InputSource
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.victim_owners import (
     FAIL_JOB,
+    FAIL_ON_1,
     IGNORE,
     IN_QUEUE,
     job,
@@ -55,6 +56,10 @@ def full_cluster(owner):
         (job(backoffLimitPerIndex=0), None),
         (job(podFailurePolicy={"rules": [IGNORE, FAIL_JOB]}), None),
         (job(podFailurePolicy=FAILS), "FailJob rule"),
+        (job(podFailurePolicy={"rules": [FAIL_ON_1, IGNORE]}), "FailJob rule"),
+        (job(podFailurePolicy={"rules": [IGNORE, FAIL_ON_1]}), None),
+        (job({"succeeded": 1}), "no completions"),
+        (job({"succeeded": 1}, completions=3), None),
         (job(activeDeadlineSeconds=3600), "activeDeadlineSeconds"),
         (volcano_job({"retryCount": 1}, policies=[RESTART]), None),
         (volcano_job({"retryCount": 2}, policies=[RESTART]), "maxRetry of 3"),

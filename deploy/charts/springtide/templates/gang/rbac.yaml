@@ -13,6 +13,8 @@
   {{- range $group, $resources := $.Files.Get "files/suspended.json" | fromJson }}
   - {apiGroups: [{{ quote $group }}], resources: {{ toJson $resources }}, verbs: [patch]}
   {{- end }}
+  # To fail a Job that would be Complete without its evicted pods' work.
+  - {apiGroups: [batch], resources: [jobs/status], verbs: [patch]}
   - {apiGroups: [""], resources: [pods], verbs: [get, patch, delete]}
   {{- if or .prePullLimit .moveReplicas }}
   - {apiGroups: [""], resources: [pods], verbs: [create]}

@@ -76,10 +76,12 @@ class Victims(msgspec.Struct, frozen=True, kw_only=True):
     def _names(self) -> str:
         names = []
         for victim in self.jobs[:VICTIMS_NAMED_MAX]:
-            devices = f", {pluralize(victim.devices, 'device')}" if victim.devices else ""
-            names.append(
-                f"{victim.job.replace('/', ' ', 1)} ({pluralize(victim.pods, 'pod')}{devices})"
-            )
+            losses = [pluralize(victim.pods, "pod")]
+            if victim.devices:
+                losses.append(pluralize(victim.devices, "device"))
+            if victim.may_end:
+                losses.append("may end for good")
+            names.append(f"{victim.job.replace('/', ' ', 1)} ({', '.join(losses)})")
         if others := len(self.jobs) - len(names):
             names.append(f"{others} more")
         return join_words(names)

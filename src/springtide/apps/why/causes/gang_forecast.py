@@ -13,11 +13,11 @@ from springtide.base.timestamps import format_timestamp
 from springtide.engine.explain.changes import ChangeKind
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.pod import Pod
-from springtide.model.resource_claims import DraObjects
 from springtide.state.gang_forecast import GangForecast, PodForecast
+from springtide.wire.documents import DecodedInput
 
 
-def gang_victims(forecasts: Iterable[PodForecast], dra: DraObjects) -> Victims | None:
+def gang_victims(forecasts: Iterable[PodForecast], decoded: DecodedInput) -> Victims | None:
     """Return whom the gang scheduler evicts for any of these pods."""
     # The pods of a job share their victims, who may be thousands.
     evicting = {id(item.victims): item for item in forecasts if item.victims}.values()
@@ -26,7 +26,7 @@ def gang_victims(forecasts: Iterable[PodForecast], dra: DraObjects) -> Victims |
         return None
     return Victims(
         by=GANG_SCHEDULER,
-        jobs=by_workload(pods, dra),
+        jobs=by_workload(pods, decoded, GANG_SCHEDULER),
         are_leaving=all(pod.is_terminating for pod in pods),
         delay_s=max(item.delay_s for item in evicting),
     )
@@ -78,9 +78,9 @@ def describe_replica_moves(pods: Sequence[Pod], forecast: GangForecast) -> str:
 class ForecastAnswers:
     """Lets the gang scheduler's cycle overrule what the filters alone have said of a pod."""
 
-    def __init__(self, forecast: GangForecast, dra: DraObjects) -> None:
+    def __init__(self, forecast: GangForecast, decoded: DecodedInput) -> None:
         self._forecast = forecast
-        self._dra = dra
+        self._decoded = decoded
         self._victims: dict[tuple[int, float], Victims | None] = {}
 
     def entry_of(self, pod: Pod, entry: PodWhy) -> PodWhy:
@@ -99,7 +99,7 @@ class ForecastAnswers:
     def _victims_of(self, own: PodForecast) -> Victims | None:
         key = id(own.victims), own.delay_s
         if key not in self._victims:
-            self._victims[key] = gang_victims([own], self._dra)
+            self._victims[key] = gang_victims([own], self._decoded)
         return self._victims[key]
 
 

@@ -213,14 +213,15 @@ class JobCauses:
     def _victims(self) -> Victims | None:
         """Return whom the scheduler preempts for any of the pods."""
         by_uid = self._evaluation.gang_forecast.pods
-        dra = self._decoded.device_objects
-        if evicted := gang_victims((by_uid[p.uid] for p in self.pending if p.uid in by_uid), dra):
+        forecasts = (by_uid[pod.uid] for pod in self.pending if pod.uid in by_uid)
+        if evicted := gang_victims(forecasts, self._decoded):
             # The delay is the time in which an autoscaler can request the nodes instead.
             is_bought = evicted.delay_s and not (self._unplaced or self._fits_now)
             return None if is_bought else evicted
         by_pod = self._evaluation.preemptions.victims
         victims = {pod.uid: pod for own in self.pending for pod in by_pod.get(own.uid, ())}
-        jobs = by_workload((pod for pod in victims.values() if not pod.is_terminating), dra)
+        running = (pod for pod in victims.values() if not pod.is_terminating)
+        jobs = by_workload(running, self._decoded, "kube-scheduler")
         return Victims(by="kube-scheduler", jobs=jobs) if jobs else None
 
     def _stopped(self) -> FoundCause | None:

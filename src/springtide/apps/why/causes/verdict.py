@@ -195,8 +195,8 @@ class JobEvaluator:
             cause = Preemption()
         workloads = kueue.victims()
         names = dict.fromkeys(name for hold in holds for name in hold.victims)
-        dra = self._evaluation.decoded.device_objects
-        jobs = tuple(evicted_workload(name, workloads[name], dra) for name in names)
+        decoded = self._evaluation.decoded
+        jobs = tuple(evicted_workload(name, workloads[name], decoded) for name in names)
         if cause.victims:
             jobs += cause.victims.jobs
         cause = replace(cause, victims=Victims(by=holds[0].system, jobs=jobs, race=race))

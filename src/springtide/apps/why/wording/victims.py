@@ -6,19 +6,32 @@ from collections.abc import Iterable, Sequence
 from springtide.apps.why.report import Victim
 from springtide.engine.placement.demand import Demands, template_count
 from springtide.model.admission import Admission
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.kueue import Workload
 from springtide.model.pod import Pod
-from springtide.model.resource_claims import DraObjects
+from springtide.state.gang_policies.fatal_evictions import VictimOwners
 from springtide.state.pod_owners import workload_name
 from springtide.state.preemption import OWN_PREEMPTION
 from springtide.wire.documents import DecodedInput
+from springtide.wire.k8s.api_resources import JOBS
+from springtide.wire.k8s.replacements import Removal
+from springtide.wire.k8s.workloads import WorkloadKey
 
 
-def evicted_workload(name: str, workload: Workload, dra: DraObjects) -> Victim:
+def evicted_workload(name: str, workload: Workload, decoded: DecodedInput) -> Victim:
+    """Return a job that Kueue suspends."""
+    dra = decoded.device_objects
     admitted = {item.name: item.count for item in workload.assignments}
     counts = [(p.spec, admitted.get(p.name, p.count)) for p in workload.pod_sets]
     devices = sum(template_count(spec, workload.namespace, dra) * count for spec, count in counts)
-    return Victim(job=name, pods=sum(count for _, count in counts), devices=devices)
+    owners = VictimOwners.of_workloads(decoded.workloads, Removal.SUSPENSION)
+    terms = owners.terms_of(WorkloadKey(JOBS.group, *name.split("/", 2)))
+    return Victim(
+        job=name,
+        pods=sum(count for _, count in counts),
+        devices=devices,
+        may_end=bool(terms and terms.endings),
+    )
 
 
 def describe_outlook(pod: Pod, decoded: DecodedInput, admission: Admission | None) -> str:
@@ -48,7 +61,7 @@ def leaving_victims(nominated: Sequence[Pod], decoded: DecodedInput) -> tuple[Vi
         and not pod.is_finished
         and pod.spec.priority < priorities.get(pod.node_name, pod.spec.priority)
     )
-    return by_workload(victims, decoded.device_objects)
+    return by_workload(victims, decoded, scheduler_of(nominated[0]))
 
 
 def scheduler_of(pod: Pod) -> str:
@@ -56,10 +69,18 @@ def scheduler_of(pod: Pod) -> str:
     return name if name in OWN_PREEMPTION else "kube-scheduler"
 
 
-def by_workload(pods: Iterable[Pod], dra: DraObjects) -> tuple[Victim, ...]:
-    """Return the victims, those that lose most devices first."""
-    devices, demands = defaultdict(list), Demands(dra)
+def by_workload(pods: Iterable[Pod], decoded: DecodedInput, scheduler: str) -> tuple[Victim, ...]:
+    """Return a scheduler's victims, those that lose most devices first."""
+    removal = Removal.UNTRACKED if scheduler == GANG_SCHEDULER else Removal.EVICTION
+    owners = VictimOwners.of_workloads(decoded.workloads, removal)
+    devices, ending, demands = defaultdict(list), set(), Demands(decoded.device_objects)
     for pod in pods:
-        devices[workload_name(pod)].append(demands.of(pod).count)
-    victims = (Victim(job=job, pods=len(each), devices=sum(each)) for job, each in devices.items())
+        job = workload_name(pod)
+        devices[job].append(demands.of(pod).count)
+        if owners.ends_job(pod):
+            ending.add(job)
+    victims = (
+        Victim(job=job, pods=len(each), devices=sum(each), may_end=job in ending)
+        for job, each in devices.items()
+    )
     return tuple(sorted(victims, key=lambda victim: (-victim.devices, -victim.pods, victim.job)))

@@ -33,6 +33,7 @@ from springtide.wire.k8s.controllers.template_changes import needs_other_room
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_untyped
 from springtide.wire.k8s.pod_affinity import merge_label_keys
 from springtide.wire.k8s.pod_specs import to_spec
+from springtide.wire.k8s.replacements import has_stopped_creating
 from springtide.wire.k8s.workloads import (
     CRON_JOB,
     REPLICAS_MAX,
@@ -47,7 +48,7 @@ if TYPE_CHECKING:
 _TEMPLATE: Final = "spec.template"
 _CRON_TEMPLATE: Final = "spec.jobTemplate.spec.template"
 _CLAIM_TEMPLATES: Final = "spec.volumeClaimTemplates"
-_JOB_ENDED: Final = frozenset({"Complete", "Failed", "SuccessCriteriaMet", "FailureTarget"})
+JOB_ENDED: Final = frozenset({"Complete", "Failed", "SuccessCriteriaMet", "FailureTarget"})
 _JOB_CONTROLLER: Final = "kubernetes.io/job-controller"
 _JOB_NAME_LABELS: Final = ("job-name", "batch.kubernetes.io/job-name")
 
@@ -355,7 +356,7 @@ def builtin_state(workload: Replicated) -> DesiredState:
 
 
 def has_ended(job: schema.Job) -> bool:
-    return any(c.type in _JOB_ENDED and c.status == "True" for c in job.status.conditions)
+    return any(c.type in JOB_ENDED and c.status == "True" for c in job.status.conditions)
 
 
 def job_size(job: schema.Job, succeeded: int = 0) -> int:
@@ -365,8 +366,9 @@ def job_size(job: schema.Job, succeeded: int = 0) -> int:
     # As `wantActive` in the Job controller's `manageJob`.
     succeeded = max(succeeded, job.status.succeeded)
     parallelism = Field(job.spec.parallelism, "spec.parallelism").count(1)
+    if has_stopped_creating(job, succeeded):
+        return 0
     if job.spec.completions is None:
-        # Without a number of completions, the first success ends the work.
-        return 0 if succeeded else parallelism
+        return parallelism
     completions = Field(job.spec.completions, "spec.completions").count(1)
     return max(0, min(parallelism, completions - succeeded))
