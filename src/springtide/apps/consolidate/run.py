@@ -115,7 +115,8 @@ def _report(
         *further.cheaper,
         *(name for cost in costs for name in cost.nodes),
     )
-    at_list_prices = any(node_prices[node.name].is_listed for node in (*billed, *replaceable))
+    removes_listed = any(price.is_listed for _, price in removed)
+    replaces_listed = any(node_prices[node.name].is_listed for node in replaceable)
     left = without_server(marks_on_nodes(decoded), decoded, removals.now_s).items()
     notes = (
         *(f"{mark.describe(names)} {REMEDY}." for mark, names in left if mark.effect),
@@ -135,9 +136,9 @@ def _report(
     )
     return ConsolidationReport(
         summary=_summary(result, _example(result, cluster, costs))
-        + _money(removable, added, prices.currency, at_list_prices=at_list_prices)
+        + _money(removable, added, prices.currency, at_list_prices=removes_listed)
         + _prepaid(removable, prices.currency)
-        + _then(replaceable, prices.currency, at_list_prices=at_list_prices)
+        + _then(replaceable, prices.currency, at_list_prices=replaces_listed)
         + pending.summary,
         reused=pending.nodes,
         saving=saving,
@@ -152,7 +153,7 @@ def _report(
         input=outcome.input,
         monthly_saving=None if saving is None else round(saving * HOURS_PER_MONTH, 2),
         currency=prices.currency,
-        at_list_prices=at_list_prices,
+        at_list_prices=removes_listed or replaces_listed,
         price_sources=price_sources(
             (
                 *(node_prices[name] for name in priced),
