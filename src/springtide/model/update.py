@@ -10,11 +10,15 @@ SURGE_REMEDY: Final = (
 
 
 class UpdateBounds(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """A Deployment's `replicas`, of which an update may leave `max_unavailable` unready."""
+    """A Deployment's `replicas`, of which an update may leave `max_unavailable` unready.
+
+    `revision` is the `pod-template-hash` that the update leads to, if the status names it.
+    """
 
     replicas: int
     max_unavailable: int
     is_paused: bool = False
+    revision: str = ""
 
     @property
     def needs_surge(self) -> bool:

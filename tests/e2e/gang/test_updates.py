@@ -3,6 +3,7 @@
 import pytest
 
 from tests.e2e.support.peak_pools import OPTIONS, peak_bed
+from tests.e2e.support.stopping_kubelets import pod_path
 from tests.support.harness.polling import consistently, eventually
 
 pytestmark = [pytest.mark.e2e, pytest.mark.timeout(300)]
@@ -83,6 +84,22 @@ def test_an_update_that_needs_more_room_evicts_and_ends(pool, replicas, gpus, ne
     wait_for_release(pool, "new", replicas)
     message, *_ = eventually(lambda: evictions(pool))
     assert ("maxSurge" in message) == needs_surge
+
+
+def test_the_last_old_pod_is_replaced_during_an_update_that_is_stuck(pool):
+    spec = {"strategy": {"rollingUpdate": {"maxUnavailable": 1}}}
+    ranks = fill(pool, 2, **spec)
+    pool.add_nodes(1)
+    begin_slow_update(pool, 2, **spec)
+    eventually(lambda: sorted(releases(pool)), ["new", "new", "old"].__eq__)
+    consistently(pool.uids, ranks.__eq__, for_s=1)
+    (old,) = (pod for pod in pool.running("chat") if pod["spec"]["containers"][0]["name"] == "old")
+
+    pool.plane.patch(f"/api/v1/nodes/{old['spec']['nodeName']}", {"spec": {"unschedulable": True}})
+    pool.plane.request("DELETE", pod_path(old))
+
+    eventually(pool.uids, lambda uids: not uids)
+    eventually(lambda: sorted(releases(pool)), ["new", "new", "old"].__eq__)
 
 
 def test_a_peak_evicts_during_an_update_that_is_stuck(pool):

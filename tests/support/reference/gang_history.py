@@ -360,6 +360,7 @@ def _group(job):
 
 
 def _deployment(service):
+    message = f'ReplicaSet "{service.name}-r{service.revision}" is progressing.'
     rolling = {"maxSurge": service.surge, "maxUnavailable": service.unavailable}
     return {
         "apiVersion": "apps/v1",
@@ -370,6 +371,7 @@ def _deployment(service):
             "strategy": {"rollingUpdate": rolling},
             "template": {"spec": {"containers": [{"name": "main"}]}},
         },
+        "status": {"conditions": [{"type": "Progressing", "status": "True", "message": message}]},
     }
 
 

@@ -30,6 +30,7 @@ UNDECIDED: Final = "it evicts nothing for now, because the Deployment of its upd
 class _Revision(NamedTuple):
     """The live pods of one ReplicaSet. Those that are `waiting` for room are the oldest first."""
 
+    hash: str
     placed: list[Pod]
     waiting: list[Pod]
 
@@ -123,21 +124,23 @@ def _promised(session: Session, reservations: Reservations, jobs: Sequence[Job])
 
 
 def _revisions(jobs: Sequence[Job], promised: Container[str]) -> list[_Revision]:
-    """Return the revisions that have live pods, the earliest first."""
-    by_hash: dict[str, _Revision] = defaultdict(lambda: _Revision([], []))
+    """Return the revisions that have live pods."""
+    by_hash: dict[str, _Revision] = {}
     for job in jobs:
         for pod in (task.pod for task in (*job.running, *job.pending)):
             # A report's manifest has no hash, and stands for a pod that the Deployment needs.
-            if HASH_LABEL not in pod.labels:
+            if not (name := pod.labels.get(HASH_LABEL)):
                 continue
-            revision = by_hash[pod.labels[HASH_LABEL]]
+            if name not in by_hash:
+                by_hash[name] = _Revision(name, [], [])
+            revision = by_hash[name]
             if pod.node_name or pod.uid in promised:
                 revision.placed.append(pod)
             else:
                 revision.waiting.append(pod)
     for revision in by_hash.values():
         revision.waiting.sort(key=lambda pod: pod.created)
-    return sorted(by_hash.values(), key=lambda revision: (revision.created, -len(revision.placed)))
+    return list(by_hash.values())
 
 
 def _surplus_pods(revisions: Sequence[_Revision], bounds: UpdateBounds) -> Iterator[Pod]:
@@ -146,6 +149,8 @@ def _surplus_pods(revisions: Sequence[_Revision], bounds: UpdateBounds) -> Itera
     The pods of a broken revision can fill the count. So an earlier revision also gets room for as
     many pods as must be available, less the ready pods of the later ones.
     """
+    # The age of its pods is only a hint: those of an old revision may all have been replaced.
+    revisions = sorted(revisions, key=lambda item: (item.hash == bounds.revision, item.created))
     wanted = bounds.replicas + 1 if bounds.needs_surge else bounds.replicas
     lacking = wanted - sum(len(revision.placed) for revision in revisions)
     short_of_minimum = bounds.replicas - bounds.max_unavailable

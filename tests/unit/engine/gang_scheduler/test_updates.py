@@ -88,6 +88,24 @@ def test_only_an_eviction_for_the_extra_pod_names_max_surge(replicas, old, is_na
     assert ("maxSurge" in eviction.advice) == is_named
 
 
+@pytest.mark.parametrize(
+    ("message", "expected"),
+    [
+        ('ReplicaSet "chat-v1" has timed out progressing.', ["v2"]),
+        ('Created new replica set "chat-v1"', ["v2"]),
+        ('ReplicaSet "chat-v2" is progressing.', []),
+        ("Deployment is resumed", []),
+    ],
+)
+def test_the_status_tells_an_old_revision_whose_pod_is_the_youngest(message, expected):
+    cluster = UpdatingCluster()
+    cluster.deploy(2, old="ll", new="p", strategy={"rollingUpdate": {"maxUnavailable": 1}})
+    condition = {"type": "Progressing", "status": "False", "message": message}
+    cluster.others["chat"]["status"] = {"conditions": [condition]}
+
+    assert cluster.reserved() == expected
+
+
 def test_a_pod_whose_victim_is_leaving_counts_as_placed():
     cluster = UpdatingCluster()
     cluster.deploy(4, old="rrr", new="pp")
