@@ -57,13 +57,15 @@ class ReplacementPolicy(msgspec.Struct, frozen=True, kw_only=True):
 
     `retries` is the number of losses that a Job survives, and `retries_per_index` its
     backoffLimitPerIndex; None is unlimited. The pod `may_succeed` if an exit with 0 counts as work
-    done. If it `is_pinned`, the template sets nodeName.
+    done. In a work queue that `has_other_workers`, the first success of any of them ends all
+    replacements. If the workload `is_pinned`, its template sets nodeName.
     """
 
     end: JobEnd | None = None
     retries: int | None = None
     retries_per_index: int | None = None
     may_succeed: bool = False
+    has_other_workers: bool = False
     is_pinned: bool = False
 
 

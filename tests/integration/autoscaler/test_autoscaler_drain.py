@@ -551,6 +551,17 @@ async def test_last_ready_pod_of_a_service_waits_for_the_first_replacement(becom
 
 
 @pytest.mark.virtual_time
+async def test_last_ready_pod_also_waits_for_a_new_sibling_that_has_no_node_yet():
+    cluster = await half_empty()
+    patch_pods(cluster, "little", READY)
+    cluster.deploy("little", 2, 2000, nodeSelector={"pool": "other"})
+    cluster.start(**FAST, drain=DrainOptions(readiness_s=200))
+
+    await cluster.run(150)
+    assert evicted(cluster) == ["wide"]
+
+
+@pytest.mark.virtual_time
 async def test_sibling_that_has_long_been_unready_holds_no_drain():
     cluster = await half_empty()
     patch_pods(cluster, "little", READY)

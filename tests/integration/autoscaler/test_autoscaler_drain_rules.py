@@ -103,13 +103,13 @@ async def test_job_pods_are_evicted_if_allowed():
     await assert_removes(cluster, 1, skips_unknown_jobs=False)
 
 
-async def with_job(annotations=None, succeeded=0, **spec):
+async def with_job(annotations=None, **spec):
     """Return a running autoscaler, and two nodes that each have a pod of one Job."""
     cluster = await fragmented()
     patch_all(cluster, POD_KIND, metadata=JOB | {"annotations": annotations or {}})
     cluster.resources += (JOBS,)
     job = {"metadata": {"name": "train"}, "spec": {"template": {"spec": {}}, **spec}}
-    cluster.store.create(("batch", "jobs"), "default", job | {"status": {"succeeded": succeeded}})
+    cluster.store.create(("batch", "jobs"), "default", job)
     cluster.start(scale_down=ScaleDownOptions(manager=Manager.SPRINGTIDE))
     return cluster
 
@@ -119,8 +119,8 @@ async def with_job(annotations=None, succeeded=0, **spec):
     [
         ({}, {"podFailurePolicy": {"rules": [IGNORE]}}, 0),
         (SAFE, {}, 1),
-        (SAFE, {"succeeded": 1}, 0),
-        (SAFE, {"succeeded": 1, "completions": 3}, 1),
+        (SAFE, {"parallelism": 2}, 0),
+        (SAFE, {"parallelism": 2, "completions": 3}, 1),
     ],
     ids=["ignores-disruptions", "safe", "work-queue", "counted"],
 )

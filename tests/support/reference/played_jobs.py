@@ -18,7 +18,10 @@ STOP_S = 4
 
 @dataclass
 class PlayedJob:
-    """`waiting` has the duration of each item of work. A stopped pod gives its item back."""
+    """`waiting` has the duration of each item of work. A stopped pod gives its item back.
+
+    A work queue `is_overtaken` if its first success came while an evicted pod was still stopping.
+    """
 
     name: str
     spec: dict
@@ -29,6 +32,7 @@ class PlayedJob:
     failed: int = 0
     end: str = ""
     evicted: int = 0
+    is_overtaken: bool = False
 
     @property
     def is_queue(self):
@@ -114,7 +118,15 @@ class PlayedJobs:
 
     def _sync(self, job, now_s):
         """Follow `syncJob`."""
+        had_success = job.succeeded > 0
         self._count(job)
+        if (
+            job.is_queue
+            and job.succeeded
+            and not had_success
+            and "podReplacementPolicy" in job.spec
+        ):
+            job.is_overtaken = any(map(_is_deleted, self._pods(job)))
         stored = self._store.read(JOBS, "default", job.name)["status"]
         conditions = {item["type"] for item in stored.get("conditions", ())}
         if not job.end and ("FailureTarget" in conditions or job.failed > job.spec["backoffLimit"]):

@@ -492,12 +492,14 @@ def test_pod_stays_if_its_job_would_take_an_exit_with_0_for_success(owner, expec
     assert outcome(two_nodes(web(owner="Job"), owner)) == expected
 
 
-@pytest.mark.parametrize(("limit", "expected"), [(1, "JobRetriesExhausted"), (2, REMOVED)])
-def test_pod_that_may_return_to_its_node_needs_two_retries(limit, expected):
+@pytest.mark.parametrize(
+    ("owner", "expected"), [("Job", "ToleratesDrain"), ("ReplicaSet", REMOVED)]
+)
+def test_pod_of_a_job_stays_if_its_replacement_may_return(owner, expected):
     meta = {"annotations": {SAFE_TO_EVICT: "true"}}
-    pod = web(owner="Job", meta=meta, tolerations=[{"operator": "Exists"}])
+    pod = web(owner=owner, meta=meta, tolerations=[{"operator": "Exists"}])
 
-    assert outcome(two_nodes(pod, job(backoffLimit=limit))) == expected
+    assert outcome(two_nodes(pod)) == expected
 
 
 def test_job_retries_are_summed_over_its_pods():

@@ -113,8 +113,8 @@ class NodeDrain:
         self.is_moved = not tolerant
         await self._wait_until_gone(others)
 
-        # 4. The replacement of a pod that tolerates the taint may return, and so would the next one.
-        #    It ends with the node instead, and the later it is created, the less it has served.
+        # 4. The replacement of a pod that tolerates the taint may return to this node. Evicting it
+        #    too would never end, so it ends with the node. Going last leaves it no time to take work.
         self._tolerant = tolerant
         await self._move_all(tolerant, expendable)
         self.is_moved = True
@@ -272,14 +272,13 @@ class NodeDrain:
             has_waited = True
 
     def _siblings(self, pod: Pod) -> list[Pod]:
-        """Return the other pods of the same owner that are bound and not leaving."""
+        """Return the other pods of the same owner that are not leaving."""
         cached = self._context.informers.cache.pods.values()
         siblings = {other.uid: other for other in cached if other.owner == pod.owner}
         siblings |= {uid: new for uid, new in self._replacements.items() if new.owner == pod.owner}
         for leaving in (pod, *self.evicted):
             siblings.pop(leaving.uid, None)
-        bound = (other for other in siblings.values() if other.node_name)
-        return [other for other in bound if not (other.is_terminating or other.is_finished)]
+        return [item for item in siblings.values() if not (item.is_terminating or item.is_finished)]
 
     def _is_starting(self, pod: Pod) -> bool:
         oldest_s = self._context.wall_clock.unix_s() - self._options.readiness_s
@@ -291,7 +290,7 @@ class NodeDrain:
             return all(pod.uid != other.uid for other in self._known_pods)
         node = self._context.informers.cache.nodes.get(pod.node_name)
         if node is None:
-            return True
+            return bool(pod.node_name)
         for taint in node.taints:
             if taint.key in {DELETION_TAINT, HANDOVER_TAINT} and taint.value.isdecimal():
                 return parse_timestamp(pod.created) > float(taint.value)

@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from functools import lru_cache
-from itertools import repeat
 from math import inf
 from operator import attrgetter
 from typing import Final, Self
@@ -288,11 +287,12 @@ class DrainRules:
             return
         yield from self._replacement_reasons(pod)
         # A low priority does not make a Job's result expendable either.
-        if safety != "true" and pod.owner.kind == "Job" and options.skips_unknown_jobs:
-            yield from self._job_reasons(pod, options)
-        # Its replacement may return, and end with the node. That is too abrupt for a device's work.
-        is_cautious = safety != "true" and options.manager is not Manager.KARPENTER
-        if is_cautious and tolerates_drain(pod.spec) and _has_devices(pod.spec):
+        is_job = pod.owner.kind == "Job" and options.skips_unknown_jobs
+        if is_job:
+            yield from self._job_reasons(pod, options, is_safe=safety == "true")
+        # Its replacement may return, and end with the node. That is too abrupt for such work.
+        may_return = options.manager is not Manager.KARPENTER and tolerates_drain(pod.spec)
+        if may_return and (is_job or (safety != "true" and _has_devices(pod.spec))):
             yield BlockingReason.TOLERATES_DRAIN
 
     def _controller_reason(self, pod: Pod, options: ScaleDownOptions) -> BlockingReason | None:
@@ -328,11 +328,18 @@ class DrainRules:
         if options.skips_local_storage and not is_timed and _kept_volumes(pod):
             yield BlockingReason.LOCAL_STORAGE
 
-    def _job_reasons(self, pod: Pod, options: ScaleDownOptions) -> Iterator[BlockingReason]:
-        """Apply the rules for a Job's pod that does not say that it is safe to evict."""
-        policy = self._policy_of(pod)
+    def _job_reasons(
+        self, pod: Pod, options: ScaleDownOptions, *, is_safe: bool
+    ) -> Iterator[BlockingReason]:
+        """Yield why a Job might pass for a success. Springtide's own drains also rule out races."""
+        policy, is_ours = self._policy_of(pod), options.manager is Manager.SPRINGTIDE
+        # Another worker may succeed before this one is replaced.
+        if is_ours and policy and policy.has_other_workers:
+            yield BlockingReason.JOB_ENDS
+        if is_safe:
+            return
         # Any Job counts a success if its pod exits with 0 before the Job has seen the eviction.
-        if options.manager is Manager.SPRINGTIDE or (policy and policy.may_succeed):
+        if is_ours or (policy and policy.may_succeed):
             yield BlockingReason.JOB_COUNTS
         elif policy is None:
             yield BlockingReason.JOB_UNKNOWN
@@ -345,7 +352,7 @@ class DrainRules:
             if policy.end:
                 yield BlockingReason.JOB_ENDS
             limit = policy.retries_per_index
-            if limit is not None and _index_failures(pod) + _lost_pods(pod) > limit:
+            if limit is not None and _index_failures(pod) >= limit:
                 yield BlockingReason.JOB_RETRIES
         if pod.uid in self._denials:
             yield BlockingReason.DENIED
@@ -365,11 +372,11 @@ class DrainRules:
         return policy
 
     def _retried_job(self, pod: Pod) -> Iterator[str]:
-        """Yield the key of the pod's Job for each failure that the Job would count."""
+        """Yield the key of the Job that would count the pod's eviction as a failure."""
         if pod.owner and pod.owner.kind == "Job" and not (pod.is_finished or pod.is_terminating):
             key = f"Job/{pod.namespace}/{pod.owner.name}"
             if key in self.allowed:
-                yield from repeat(key, _lost_pods(pod))
+                yield key
 
     def is_undisruptable(self, pod: Pod) -> bool:
         """Apply Karpenter's annotation: "true", or a duration from the pod's start."""
@@ -405,11 +412,6 @@ def returns_disruption(pod: Pod) -> bool:
     """Return whether a drain can wait for the pod's replacement to restore its budget."""
     is_replica = pod.owner is not None and pod.owner.kind in _BUILT_IN and pod.facts.is_service
     return is_replica and pod.ready == "True" and not tolerates_drain(pod.spec)
-
-
-def _lost_pods(pod: Pod) -> int:
-    """Return how many pods a drain may cost the owner. A replacement that returns is lost too."""
-    return 2 if tolerates_drain(pod.spec) else 1
 
 
 def _index_failures(pod: Pod) -> float:

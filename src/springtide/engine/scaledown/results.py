@@ -131,7 +131,7 @@ _MESSAGES: Final[dict[Rule, str]] = {
     BlockingReason.PINNED: "has a template that sets nodeName",
     BlockingReason.DENIED: "has a replacement that admission would deny",
     BlockingReason.UNKNOWN_FIELD: "has a field that Springtide does not know",
-    BlockingReason.TOLERATES_DRAIN: "has devices, and tolerates the taint of a draining node",
+    BlockingReason.TOLERATES_DRAIN: "has devices or a Job, and tolerates the taint of a draining node",
     BlockingReason.SHARED_VOLUME: "shares a ReadWriteOnce volume with another pod",
     BlockingReason.EPHEMERAL_VOLUME: "has an ephemeral volume that a new pod may not get",
     BlockingReason.SMALLER_DEVICE: "may land on a device with less or unknown memory",
@@ -159,7 +159,7 @@ REMEDIES: Final[dict[Rule, str]] = {
     BlockingReason.JOB_COUNTS: f"If the pods may start again, and fail on SIGTERM, annotate them {_SAFE}=true.",
     BlockingReason.PINNED: "Remove nodeName from the pods' templates.",
     BlockingReason.UNKNOWN_FIELD: "Upgrade Springtide, or do without the field.",
-    BlockingReason.TOLERATES_DRAIN: f"Narrow the pods' tolerations, or annotate them {_SAFE}=true.",
+    BlockingReason.TOLERATES_DRAIN: "Narrow the pods' tolerations.",
     BlockingReason.SMALLER_DEVICE: "Give the pods a node selector, or pass --scale-down-allow-smaller-devices if less memory will do.",
 }
 """How to lift each rule that is somebody's choice."""

@@ -5,6 +5,7 @@ from enum import Enum, auto
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.model.disruption import JobEnd, ReplacementPolicies, ReplacementPolicy
 from springtide.wire.k8s import schema
@@ -72,32 +73,35 @@ def decode_job_policy(data: msgspec.Raw) -> ReplacementPolicy:
 def pod_loss(job: schema.Job, removal: Removal) -> ReplacementPolicy:
     """Return the worst that the loss of a pod does to its Job, for the exit codes 0, 1, 137 and 143."""
     spec = job.spec
-    is_pinned = bool(spec.template.spec.node_name)
+    policy = ReplacementPolicy(
+        has_other_workers=spec.completions is None and spec.parallelism > 1,
+        is_pinned=bool(spec.template.spec.node_name),
+    )
     if has_stopped_creating(job, job.status.succeeded):
-        return ReplacementPolicy(end=JobEnd.UNFINISHED, is_pinned=is_pinned)
+        return replace(policy, end=JobEnd.UNFINISHED)
 
     # Unlike the limits on failures, `getFailJobMessage` also looks at pods that are not counted.
     actions = set(_failure_actions(job, removal))
     if "FailJob" in actions:
-        return ReplacementPolicy(end=JobEnd.FAIL_RULE, is_pinned=is_pinned)
+        return replace(policy, end=JobEnd.FAIL_RULE)
     if removal is not Removal.EVICTION:
-        return ReplacementPolicy(is_pinned=is_pinned)
+        return policy
     if not actions <= {"Count", "Ignore"}:
-        return ReplacementPolicy(end=JobEnd.FAIL_RULE, is_pinned=is_pinned)
+        return replace(policy, end=JobEnd.FAIL_RULE)
 
     # As `isPodFailed`: a deleted pod has failed at once, unless the Job waits for its final phase.
     # No rule applies to a pod that then exits with 0.
-    may_succeed = is_present(spec.pod_failure_policy) or spec.pod_replacement_policy == "Failed"
+    if is_present(spec.pod_failure_policy) or spec.pod_replacement_policy == "Failed":
+        policy = replace(policy, may_succeed=True)
     if actions == {"Ignore"}:
-        return ReplacementPolicy(may_succeed=may_succeed, is_pinned=is_pinned)
+        return policy
     limit = spec.backoff_limit
     if limit is None and spec.backoff_limit_per_index is None:
         limit = _DEFAULT_BACKOFF_LIMIT
-    return ReplacementPolicy(
+    return replace(
+        policy,
         retries=None if limit is None else limit - job.status.failed,
         retries_per_index=spec.backoff_limit_per_index,
-        may_succeed=may_succeed,
-        is_pinned=is_pinned,
     )
 
 

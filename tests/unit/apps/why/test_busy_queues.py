@@ -155,6 +155,19 @@ def test_a_job_starts_after_preemption(ask, flags, expected):
     assert job["victims"] == [{"job": "Job/ml/y", "pods": 1, "devices": 8, "mayEnd": False}]
 
 
+@pytest.mark.parametrize(("completions", "may_end"), [(None, True), (2, False)])
+def test_a_work_queue_does_not_survive_its_suspension(ask, completions, may_end):
+    full = [*cluster(**PREEMPTS), *running("x", "a0"), *running("y", "a1", priority=-2)]
+    spec = {"parallelism": 1, "completions": completions, "template": {"spec": pod_spec(8)}}
+    (owner,) = full[-1]["metadata"]["ownerReferences"]
+    status = {"active": 1, "succeeded": 1}
+    victim = api_object("batch/v1", "Job", "y", spec, status, namespace="ml", uid=owner["uid"])
+
+    _, job = ask([*full, victim, kueue.job("j", "q", 1, 8)], "job/j")
+
+    assert [item["mayEnd"] for item in job["victims"]] == [may_end]
+
+
 def test_victims_free_the_quota_of_their_namespace(ask):
     gpus = {"requests.nvidia.com/gpu": "16"}
     status = {"hard": gpus, "used": gpus}
