@@ -9,6 +9,7 @@ from msgspec.structs import replace
 
 from springtide.model.disruption import JobEnd, ReplacementPolicies, ReplacementPolicy
 from springtide.wire.k8s import schema
+from springtide.wire.k8s.controllers.missing import has_stopped_creating
 from springtide.wire.k8s.decode_cache import decode_typed, is_present
 from springtide.wire.k8s.kinds import DECODERS
 from springtide.wire.k8s.schema import ApiStruct
@@ -103,14 +104,6 @@ def pod_loss(job: schema.Job, removal: Removal) -> ReplacementPolicy:
         retries=None if limit is None else limit - job.status.failed,
         retries_per_index=spec.backoff_limit_per_index,
     )
-
-
-def has_stopped_creating(job: schema.Job, succeeded: int) -> bool:
-    """Return whether a work queue, a Job without `completions`, has had its first success.
-
-    It then creates no pod any more, and is Complete when its pods are gone, however they ended.
-    """
-    return job.spec.completions is None and succeeded > 0
 
 
 def _failure_actions(job: schema.Job, removal: Removal) -> Iterator[str]:

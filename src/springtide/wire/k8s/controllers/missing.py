@@ -33,7 +33,6 @@ from springtide.wire.k8s.controllers.template_changes import needs_other_room
 from springtide.wire.k8s.decode_cache import DecodeCache, decode_untyped
 from springtide.wire.k8s.pod_affinity import merge_label_keys
 from springtide.wire.k8s.pod_specs import to_spec
-from springtide.wire.k8s.replacements import has_stopped_creating
 from springtide.wire.k8s.workloads import (
     CRON_JOB,
     REPLICAS_MAX,
@@ -357,6 +356,14 @@ def builtin_state(workload: Replicated) -> DesiredState:
 
 def has_ended(job: schema.Job) -> bool:
     return any(c.type in JOB_ENDED and c.status == "True" for c in job.status.conditions)
+
+
+def has_stopped_creating(job: schema.Job, succeeded: int) -> bool:
+    """Return whether a work queue, a Job without `completions`, has had its first success.
+
+    It then creates no pod any more, and is Complete when its pods are gone, however they ended.
+    """
+    return job.spec.completions is None and succeeded > 0
 
 
 def job_size(job: schema.Job, succeeded: int = 0) -> int:
