@@ -109,7 +109,8 @@ class Laws:
         history, free = self._history, self._free()
         replicas = [pod for service in history.services for pod in history.pods_of(service)]
         spare = history.slots * len(free) - sum(pod.node in free for pod in replicas)
-        is_freeing = any(pod.is_victim for pod in self._terminating())
+        unbound = [pod for service in history.services for pod in self._pending(service)]
+        is_freeing = any(self._is_awaited(pod, unbound) for pod in self._terminating())
         for service in history.services:
             pods = [pod for pod in history.pods_of(service) if not pod.deleted_s]
             old = sum(pod.revision != service.revision for pod in pods)
@@ -139,7 +140,14 @@ class Laws:
             return True
         # With `maxUnavailable`, the user has allowed that the old pod goes first.
         is_update = any(p.workload is pod.workload and p.revision != pod.revision for p in pending)
-        return is_update and now_s - pod.deleted_s < UPDATE_S
+        return is_update and (now_s - pod.deleted_s < UPDATE_S or self._are_services_available())
+
+    def _are_services_available(self):
+        return all(
+            self._running(service) >= max(service.size - service.unavailable, 1)
+            for service in self._history.services
+            if self._pending(service)
+        )
 
     def _has_earlier_turn(self, other, job):
         """An older gang that was evicted would fit, and only waits for its Job's back-off."""

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_scheduler.allocate import allocate_job, missing_pods
-from springtide.engine.gang_scheduler.services import is_replica
+from springtide.engine.gang_scheduler.services import is_replica, runs_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.victims import Victim, tasks_of
 from springtide.model.gang_job import (
@@ -80,11 +80,14 @@ class Reservations:
         self._inherit_victims(session)
         self._yield_to_lost_ranks(session)
         updated = _updated_jobs(session)
+        is_calm = bool(updated) and not _lacks_replicas(session)
         for job in session.jobs.values():
             for task in job.terminating:
                 uid = task.pod.uid
                 self.since_s[uid] = before[uid] if uid in before else _deleted_s(task.pod, now_s)
-                until_s = self._awaited_until_s(session, task.pod, is_updated=job.key in updated)
+                until_s = self._awaited_until_s(
+                    session, task.pod, is_updated=job.key in updated, is_calm=is_calm
+                )
                 if now_s < until_s:
                     self.leaving.append(uid)
                     session.wake_at(until_s)
@@ -107,14 +110,17 @@ class Reservations:
         self.evictions = {uid: e for uid, e in self.evictions.items() if uid in self.since_s}
         self.inherited_victims.intersection_update(self.since_s)
 
-    def _awaited_until_s(self, session: Session, pod: Pod, *, is_updated: bool) -> float:
+    def _awaited_until_s(
+        self, session: Session, pod: Pod, *, is_updated: bool, is_calm: bool
+    ) -> float:
         """Return until when jobs wait for a terminating pod, and neither evict nor ask for a node."""
         since_s, timeout_s = self.since_s[pod.uid], session.config.reservation_s
         deadline_s = parse_timestamp(pod.deleted)
         is_victim = pod.uid in self.evictions or pod.uid in self.inherited_victims
-        if is_victim or deadline_s - session.now_s <= NEAR_S:
-            return max(since_s + timeout_s, deadline_s + min(_CLEANUP_S, timeout_s))
         # An update stops an old pod to make room for a new one, which should evict no gang instead.
+        if is_victim or (is_updated and is_calm) or deadline_s - session.now_s <= NEAR_S:
+            return max(since_s + timeout_s, deadline_s + min(_CLEANUP_S, timeout_s))
+        # A service that lacks replicas may be given this room too, and cannot wait for a long drain.
         if is_updated:
             return since_s + timeout_s
         return since_s + min(PROMPT_EXIT_S, timeout_s)
@@ -295,6 +301,20 @@ def _updated_jobs(session: Session) -> set[str]:
         return set()
     growing = {job.owner: job.key for job in session.jobs.values() if job.pending}
     return {job.key for job in shrinking if growing.get(job.owner, job.key) != job.key}
+
+
+def _lacks_replicas(session: Session) -> bool:
+    """Return whether a service has pending pods, other than an update within its `maxUnavailable`."""
+    jobs = session.jobs.values()
+    placed = {job.workload: 0 for job in jobs if job.pending and runs_service(job)}
+    for job in jobs:
+        if job.workload in placed:
+            placed[job.workload] += len(job.running)
+    for workload, count in placed.items():
+        bounds = session.input.update_bounds.get(workload)
+        if bounds is None or count < max(bounds.replicas - bounds.max_unavailable, 1):
+            return True
+    return False
 
 
 def unplaced(session: Session, job: Job) -> Job:

@@ -171,3 +171,20 @@ def test_only_an_update_waits_while_its_deployment_is_not_known(old, waits):
     assert ("was not read" in first.waiting["default/chat-v2"].message) == waits
     assert cluster.reserved() == ([] if waits else ["v2"])
     assert cluster.reserved() == ["v2"]
+
+
+@pytest.mark.parametrize(
+    ("replicas", "other", "waited_s", "evicts"),
+    [(4, "", 600, False), (4, "", 1000, True), (6, "", 600, True), (4, "p", 600, True)],
+    ids=["within-its-grace", "overdue", "own-peak", "other-peak"],
+)
+def test_a_successor_waits_for_a_long_drain_unless_a_service_lacks_pods(
+    replicas, other, waited_s, evicts
+):
+    cluster = UpdatingCluster()
+    cluster.deploy(replicas, old="rrrr", new="p")
+    cluster.deploy(1, "embed", new=other)
+    cluster.terminate("chat-v1-0", grace_s=930)
+    cluster.now_s += waited_s
+
+    assert len(cluster.reserved()) == evicts + len(other)
