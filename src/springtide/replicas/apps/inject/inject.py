@@ -14,7 +14,11 @@ from springtide.replicas.apps.inject.choice import choose_workload
 from springtide.replicas.apps.inject.mends import mend
 from springtide.replicas.apps.inject.modes import OBSERVING, SidecarSetup, full_mode, light_mode
 from springtide.replicas.apps.inject.next_steps import NextStep, next_steps
-from springtide.replicas.apps.inject.outages import ORDINARY_STOP_S, update_stops_all_pods
+from springtide.replicas.apps.inject.outages import (
+    ORDINARY_STOP_S,
+    replica_range,
+    update_stops_all_pods,
+)
 from springtide.replicas.apps.inject.patches import apply_patches
 from springtide.replicas.apps.inject.port_names import with_named_targets
 from springtide.replicas.apps.inject.proxy_ports import ProxyPlan, plan_proxy
@@ -119,9 +123,17 @@ def _inject(manifests: Sequence[Manifest], request: InjectRequest) -> Injection:
     # 3. Check what will be printed.
     result = chart.with_workload(workload)
     # Only now is the strategy known, because a patch may change it.
-    if not is_set and update_stops_all_pods(result, workload, setup):
+    fewest, most = replica_range(result, setup)
+    if not is_set and update_stops_all_pods(result, workload, most):
         drain_s = max(ORDINARY_STOP_S, plan.delay_s, setup.drain_s_min)
         return _inject_with_short_drain(manifests, request, drain_s)
+    # A short drain would also cut the work of every scale-down, which is the greater loss.
+    if not is_set and update_stops_all_pods(result, workload, fewest):
+        note = (
+            f"At a count of {fewest}, an update leaves no pod to serve during the drain. "
+            "Raise the minimum, or shorten --drain-timeout."
+        )
+        notes = [*notes, note]
     steps: tuple[NextStep, ...] = ()
     if request.leader_scales:
         result = _with_objects(result, earlier, added)
@@ -175,9 +187,7 @@ def _inject_with_short_drain(
 ) -> Injection:
     """Inject for a workload whose drain is an outage, as if the user had asked for `drain_s`."""
     injection = _inject(manifests, replace(request, drain_s=drain_s))
-    note = (
-        f"No pod may be left to serve during an update, so --drain-timeout defaults to {drain_s}s."
-    )
+    note = f"No pod is left to serve during an update, so --drain-timeout defaults to {drain_s}s."
     return replace(injection, notes=(*injection.notes, note))
 
 

@@ -14,30 +14,30 @@ ORDINARY_STOP_S: Final = 30
 """Kubernetes' default grace period, which a pod may take without the sidecar too."""
 
 
-def update_stops_all_pods(chart: Chart, workload: Document, setup: SidecarSetup) -> bool:
-    """Return whether no pod may be ready while an update drains the old ones.
+def update_stops_all_pods(chart: Chart, workload: Document, replicas: int) -> bool:
+    """Return whether no pod may be ready while an update drains so many old ones.
 
     `chart` has `workload`, as it is printed.
     """
-    spec, replicas = chart.target.value.spec, _fewest_replicas(chart, setup)
+    spec = chart.target.value.spec
     if chart.kind == "StatefulSet":
         return spec.update_strategy.type == "Recreate" or replicas == 1
     # A rolling update creates the new pod at once, but that pod may need the old one's device.
     return spec.strategy.type == "Recreate" or _deletes_all_at_once(workload, replicas)
 
 
-def _fewest_replicas(chart: Chart, setup: SidecarSetup) -> int:
-    """Return the lowest count at which the workload serves."""
-    count = chart.target.value.spec.replicas or 1
+def replica_range(chart: Chart, setup: SidecarSetup) -> tuple[int, int]:
+    """Return the lowest and the highest count at which the workload serves."""
+    fewest = most = chart.target.value.spec.replicas or 1
     if not setup.options.is_light:
-        count = setup.settings.limits.minimum
+        fewest, most = setup.settings.limits.minimum, setup.settings.limits.maximum
     elif chart.autoscalers:
         autoscaler = chart.autoscalers[0].value
         if isinstance(autoscaler, ScaledObject):
-            count = autoscaler.spec.min_replica_count
+            fewest, most = autoscaler.spec.min_replica_count, autoscaler.spec.max_replica_count
         else:
-            count = autoscaler.spec.min_replicas
-    return max(count, 1)
+            fewest, most = autoscaler.spec.min_replicas, autoscaler.spec.max_replicas
+    return max(fewest, 1), max(most, 1)
 
 
 def _deletes_all_at_once(deployment: Document, replicas: int) -> bool:

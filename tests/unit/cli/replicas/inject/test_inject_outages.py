@@ -21,12 +21,19 @@ def grace_s(output):
     return output.pod["terminationGracePeriodSeconds"]
 
 
-def hpa(minimum):
-    return autoscaler(scaleTargetRef=TARGET, minReplicas=minimum, metrics=[{"type": "External"}])
+def hpa(minimum, maximum=8):
+    return autoscaler(
+        scaleTargetRef=TARGET,
+        minReplicas=minimum,
+        maxReplicas=maximum,
+        metrics=[{"type": "External"}],
+    )
 
 
-def scaled_object(minimum):
-    return autoscaler("ScaledObject", scaleTargetRef=TARGET, minReplicaCount=minimum)
+def scaled_object(minimum, maximum=8):
+    return autoscaler(
+        "ScaledObject", scaleTargetRef=TARGET, minReplicaCount=minimum, maxReplicaCount=maximum
+    )
 
 
 @pytest.mark.parametrize(
@@ -34,8 +41,8 @@ def scaled_object(minimum):
     [
         ([stateful_set()], [deployment()]),
         ([stateful_set(replicas=1)], [stateful_set(replicas=2)]),
-        ([stateful_set(), hpa(1)], [stateful_set(), hpa(2)]),
-        ([stateful_set(), scaled_object(0)], [stateful_set(), scaled_object(2)]),
+        ([stateful_set(), hpa(1, 1)], [stateful_set(), hpa(1)]),
+        ([stateful_set(), scaled_object(0, 1)], [stateful_set(), scaled_object(0)]),
         ([deployment(replicas=3, strategy={"type": "Recreate"})], [deployment(replicas=3)]),
         (
             [stateful_set(replicas=3, updateStrategy={"type": "Recreate"})],
@@ -93,18 +100,26 @@ def test_strategy_is_that_of_the_patched_workload(inject, strategy, drain_s):
 
 
 @pytest.mark.parametrize(
-    ("minimum", "controller", "stop_grace"),
+    ("maximum", "controller", "stop_grace"),
     [(1, {}, "65s"), (2, {}, "900s"), (1, {"stopGrace": "10m"}, "10m")],
 )
 def test_full_mode_shortens_the_drain_to_what_its_schedule_needs(
-    inject, minimum, controller, stop_grace
+    inject, maximum, controller, stop_grace
 ):
-    config = CONFIG | {"replicas": {"min": minimum, "max": 8}, "controller": controller}
+    config = CONFIG | {"replicas": {"min": 1, "max": maximum}, "controller": controller}
 
     output = inject([stateful_set()], config=config)
 
     assert f'"stopGrace": "{stop_grace}"' in output.only("ConfigMap")["data"]["configuration.json"]
     assert "stopGrace" not in output.warnings
+
+
+@pytest.mark.parametrize("minimum", [1, 2])
+def test_workload_that_scales_keeps_the_long_drain_for_its_scale_downs(inject, minimum):
+    output = inject([stateful_set(), hpa(minimum)], "--server vllm")
+
+    assert grace_s(output) == 900 + 30
+    assert ("At a count of 1" in output.errors) == (minimum == 1)
 
 
 def test_placeholder_in_the_strategy_is_accepted(inject):
