@@ -229,4 +229,8 @@ def _purchase(nodes: int) -> Object:
 
 def _eviction(ranks: int) -> Object:
     victim = {"job": f"Job/default/{TRAINING}", "pods": ranks, "devices": ranks * NODE_GPUS}
-    return {"verdict": "StartsAfterPreemption", "scaleUp": [], "victims": [victim]}
+    return {
+        "verdict": "StartsAfterPreemption",
+        "scaleUp": [],
+        "victims": [victim | {"mayEnd": False}],
+    }
