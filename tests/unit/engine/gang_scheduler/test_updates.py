@@ -183,7 +183,7 @@ def test_a_successor_waits_for_a_long_drain_unless_a_service_lacks_pods(
 ):
     cluster = UpdatingCluster()
     cluster.deploy(replicas, old="rrrr", new="p")
-    cluster.deploy(1, "embed", new=other)
+    cluster.deploy(len(other), "embed", new=other)
     cluster.terminate("chat-v1-0", grace_s=930)
     cluster.now_s += waited_s
 
