@@ -26,7 +26,7 @@ from bench.dra_forms import GPU, Form
 from bench.figure import Figure
 from bench.size import sized
 from springtide.apps.gang_scheduler.controller import GangController
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from springtide.runtime import virtual_time
 from tests.support.harness.dra_gangs import DRA_FORMS, twin_of
 from tests.support.harness.gang_cluster import GangCluster

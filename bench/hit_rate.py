@@ -28,8 +28,8 @@ CONDITIONS = {
     "plain": OPTIONS,
     "churn": replace(OPTIONS, churn=0.2),
     "large disks": replace(OPTIONS, cached_images=16),
-    "pulls in advance": replace(OPTIONS, cached_images=16, pre_pulls_max=8),
-    "moves": replace(OPTIONS, moves_replicas=True),
+    "pulls in advance": replace(OPTIONS, cached_images=16, settings={"pre-pull-limit": "8"}),
+    "moves": replace(OPTIONS, settings={"move-replicas": "true"}),
 }
 SMALLEST_WORKLOAD = "one-gang"
 """At the tiny size, it stands in for every workload that has already run once."""

@@ -17,11 +17,10 @@ from collections.abc import Iterator
 
 from bench.figure import Figure, cpu_s
 from bench.size import sized
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.model.gang_job import ResourceLevel
+from springtide.engine.gang_scheduler.cycle import Purpose
+from springtide.model.gang_config import ResourceLevel
 from springtide.model.npu import ASCEND_950
-from springtide.policies.gang.registry import policy_for
+from springtide.policies.gang.registry import build_scheduler
 from springtide.wire.ascend.keys import POLICY_ANNOTATION
 from tests.support.harness.gang_cluster import GangCluster
 
@@ -55,7 +54,7 @@ def _cycle(name: str, cluster: GangCluster, *, placed: int = 0, evicted: int = 0
     reading_s = cpu_s(lambda: snapshots.append(cluster.snapshot()), repeat=2)
 
     def run() -> None:
-        result = GangScheduler(policy_for, (FairShare(),)).run_cycle(*snapshots.pop(), now_s=0)
+        result = build_scheduler(Purpose.LIVE).run_cycle(*snapshots.pop(), now_s=0)
         assert (len(result.assignments), len(result.evictions)) == (placed, evicted)
 
     note = f"{len(cluster.nodes):,} nodes; decoding takes {reading_s:.2f} s more"

@@ -17,7 +17,7 @@ from bench.tide_trace import TraceError, read_trace
 from springtide.apps.gang.report import RunTotals
 from springtide.apps.gang.simulation import SimulationOptions, simulate_once
 from springtide.apps.gang.workloads import HOUR_S
-from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY
+from springtide.model.gang_config import VOLCANO_CONFIG_KEY
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.source import InputSource
 
@@ -107,7 +107,7 @@ def main(argv: Sequence[str] | None = None) -> None:
             OPTIONS,
             seed=seed,
             states_checkpoints=flags.checkpoints,
-            moves_replicas=flags.move_replicas,
+            settings={"move-replicas": "true"} if flags.move_replicas else {},
         )
         began_s = time.process_time()
         try:

@@ -15,6 +15,7 @@ from springtide import __version__
 from springtide.apps.extender.setup import DEVICE_POLICIES, NODE_POLICIES
 from springtide.cli.main import springtide
 from springtide.cli.syntax import is_boolean
+from springtide.model.gang_config import SETTING_KEYS
 from springtide.replicas.wire.config.adapter import AdapterDocument
 from springtide.replicas.wire.config.executor import REPLICAS_MAX, ExecutorDocument
 from springtide.replicas.wire.config.guard import GuardDocument
@@ -71,6 +72,7 @@ def generated_files():
                 (*gang_workload_resources(), *victim_owner_resources(), *KUEUE_QUOTAS)
             ),
         ),
+        ("files/gang-settings.json", {key: camel_case(key) for key in SETTING_KEYS}),
         ("files/suspended.json", plurals_by_group(SUSPENDED_RESOURCES)),
         ("files/reports.json", plurals_by_group((*RESOURCES, EVENTS, *INSTALLATION_RESOURCES))),
         ("files/fields.json", account_fields()),
@@ -80,6 +82,10 @@ def generated_files():
         yield CHART / name, json.dumps(value, indent=1, sort_keys=True) + "\n"
     yield from plain_manifests()
     yield volcano_policy()
+
+
+def camel_case(key):
+    return re.sub(r"-(.)", lambda match: match[1].upper(), key)
 
 
 def plurals_by_group(resources):

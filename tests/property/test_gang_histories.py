@@ -9,10 +9,10 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.apps.gang_scheduler.conditions import pod_condition
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.model.gang_job import CycleResult, GangConfig
-from springtide.policies.gang.registry import policy_for
+from springtide.engine.gang_scheduler.cycle import Purpose
+from springtide.engine.gang_scheduler.result import CycleResult
+from springtide.model.gang_config import GangConfig
+from springtide.policies.gang.registry import build_scheduler
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.state.gang_policies.stored_records import restore_entries, stored_entries
@@ -41,7 +41,7 @@ class Run:
         self._view = self._dra or self.history
         self.config = CONFIGS[seed % len(CONFIGS)]
         self.laws = Laws(self.history, waits_for_home=self.config is HOLD)
-        self.scheduler = GangScheduler(policy_for, (FairShare(),))
+        self.scheduler = build_scheduler(Purpose.LIVE)
         self._restart_s = random.Random(seed).randrange(self.history.now_s, self.history.end_s)
         self._objects = self._snapshot = None
         self._result = CycleResult()
@@ -90,14 +90,14 @@ class Run:
     def _forget_ended(self):
         """The server reads the owners of evicted jobs that have no pods."""
         wanted = {f"default/{job.name}" for job in self.history.jobs if not job.is_suspended}
-        for owner, record in self.scheduler.cache.records.items():
+        for owner, record in self.scheduler.history.cache.records.items():
             if record.preemption and record.wanted.job not in wanted:
                 self.scheduler.history.evicted.release(owner)
 
     def _restart(self):
         self._restart_s = self.history.end_s
         stored = encode_cache(stored_entries(self.scheduler.history, {}))
-        self.scheduler = GangScheduler(policy_for, (FairShare(),))
+        self.scheduler = build_scheduler(Purpose.LIVE)
         restore_entries(self.scheduler.history, msgspec.json.decode(stored, type=list[CacheEntry]))
         self.history.note("the scheduler restarts")
         self._read_nominations()

@@ -5,10 +5,9 @@ import json
 import pytest
 
 from bench.dra_forms import Form
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.model.gang_job import GangConfig
-from springtide.policies.gang.registry import policy_for
+from springtide.engine.gang_scheduler.cycle import Purpose
+from springtide.model.gang_config import GangConfig
+from springtide.policies.gang.registry import build_scheduler
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.gang_input import build_gang_input
 from springtide.wire.documents import decode
@@ -29,7 +28,7 @@ class Run:
         self._form, self.decisions = form, []
         self.world = World.generate(seed)
         self.checker = Checker(self.world, allows_holds=allows_holds)
-        self.scheduler = GangScheduler(policy_for, (FairShare(),))
+        self.scheduler = build_scheduler(Purpose.LIVE)
         self.config = GangConfig(starvation_s=STARVATION_S, min_run_s=self.world.min_run_s)
 
     def step(self):

@@ -50,7 +50,7 @@ def excess(seed):
     cost = sum(costs[name] for name in evicted_jobs(cluster.cycle()))
 
     after = cluster.decide()
-    assert (after.waiting, after.evictions) == ({}, ()), seed
+    assert (after.waiting, after.evictions) == ({}, []), seed
     assert cost >= least, seed
     return cost / least - 1 if least else float(cost > 0)
 

@@ -3,18 +3,16 @@
 import asyncio
 import random
 from collections import Counter
-from functools import partial
 
 import pytest
 
 from springtide.apps.cleanup.objects import MarkRemover
-from springtide.apps.gang_scheduler import planner
 from springtide.base.annotations import REPLICA, SAFE_TO_EVICT
 from springtide.edge.cluster import ClusterError
-from springtide.engine.gang_scheduler import moves
+from springtide.engine.gang_scheduler import cycle, moves
 from springtide.model.deletion_costs import COST_ANNOTATION
 from springtide.model.gang import GANG_SCHEDULER
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from springtide.model.move import MoveMark
 from springtide.state.marks import Server
 from springtide.state.shared_taints import ScaledNodes
@@ -43,7 +41,7 @@ MOVABLE = ("plain", "patient", "apart")
 def short_limits(monkeypatch):
     for name, seconds in LIMITS.items():
         monkeypatch.setattr(moves, name, seconds)
-    monkeypatch.setattr(planner, "Mover", partial(moves.Mover, interval_s=3))
+    monkeypatch.setattr(cycle, "PLAN_INTERVAL_S", 3)
 
 
 class History:

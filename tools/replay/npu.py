@@ -6,10 +6,11 @@ step the cluster adopts the recorded decisions, and the next step starts from th
 
 import numpy as np
 
-from springtide.engine.gang_scheduler.cycle import GangScheduler
+from springtide.engine.gang_scheduler.cycle import GangScheduler, Purpose
 from springtide.engine.gang_scheduler.session import GangPolicy, Session
 from springtide.model.columns import Float64
-from springtide.model.gang_job import GangConfig, Job, Task
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import Job, Task
 from springtide.policies.gang.ordinary import OrdinaryPolicy
 from springtide.policies.gang.registry import policy_for
 from tools.replay import npu_topology
@@ -66,7 +67,7 @@ def _replay_outcome(case: Json, sessions: list[Json]) -> tuple[list[str], str]:
             policy.name, policy.chips, decisions=decisions, differences=differences
         )
 
-    scheduler, now_s, skipped = GangScheduler(with_recorded_ties), 0, ""
+    scheduler, now_s, skipped = GangScheduler(with_recorded_ties, Purpose.LIVE), 0, ""
     has_new_pods = True
     for index, script in enumerate(case["steps"]):
         recorded = sessions[index]

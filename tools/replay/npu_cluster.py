@@ -68,7 +68,11 @@ class RecordedCluster:
 
     def snapshot(self) -> tuple[GangInput, ClassTables, PodClassifier]:
         """Return the arguments of a cycle."""
-        config = {"configurations": [{"name": "init-params", "arguments": self.init_params}]}
+        # The recorded sessions run only Volcano's action `allocate`.
+        arguments = self.init_params | dict.fromkeys(
+            ("preempt", "reclaim", "steer-scale-in"), False
+        )
+        config = {"configurations": [{"name": "init-params", "arguments": arguments}]}
         items = [
             *map(_node, self.nodes.values()),
             *map(_pod_group, self.jobs.values()),

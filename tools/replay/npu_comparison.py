@@ -5,13 +5,14 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from springtide.model.gang_job import Assignment, CycleResult, GangInput, Job, WaitReason
+from springtide.engine.gang_scheduler.result import CycleResult
+from springtide.model.gang_job import Assignment, GangInput, Job, WaitReason
 from springtide.model.ledger import Ledger
 from springtide.model.npu import ASCEND_910, NPU_CORE
 from springtide.policies.gang.registry import POLICIES, policy_name
+from springtide.wire.ascend.chip_names import parse_chips
 from springtide.wire.ascend.keys import POLICY_ANNOTATION, RANK_ANNOTATION, REAL_CHIPS_ANNOTATION
 from springtide.wire.ascend.pods import pod_annotations
-from springtide.wire.ascend.values import parse_chips
 from tools.replay.npu_cluster import Json, RecordedCluster
 
 _INVALID = {WaitReason.INVALID, WaitReason.NOT_ENOUGH_PODS}

@@ -1,21 +1,23 @@
-"""The input and the decisions of one gang scheduling cycle."""
+"""The jobs that a cycle of the gang scheduler reads, and its decisions on single pods and jobs."""
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from enum import StrEnum
-from math import inf
 from typing import Final
 
 import msgspec
+from msgspec.structs import replace
 
 from springtide.model.device import Allocation
 from springtide.model.disruption import DisruptionBudget
 from springtide.model.gang import PodGroup
+from springtide.model.gang_config import GangConfig
 from springtide.model.ledger import Holding
 from springtide.model.move import DeploymentState
 from springtide.model.npu import ChipGrant, NpuNode
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.queue import Queue
+from springtide.model.room_claim import RoomClaim
 from springtide.model.team import KueuePods
 from springtide.model.topology import TopologyBlock
 from springtide.model.update import UpdateBounds
@@ -28,44 +30,6 @@ EVICTED_FOR: Final = "evicted for "
 EVICTED_PODS_OF: Final = "the evicted pods of "
 CHECKPOINT_ANNOTATION: Final = "springtide.io/last-checkpoint"
 """When a job last saved its work, in RFC 3339, on any of its pods or on its pod group."""
-
-
-class ResourceLevel(msgspec.Struct, frozen=True, gc=False):
-    """One level of a network tree: the node label that names its groups."""
-
-    label: str
-    reserved_nodes: int = 0
-
-
-class GangConfig(msgspec.Struct, frozen=True, kw_only=True):
-    """The scheduler's `init-params`. `resource_levels` lists each tree's levels from level 1 up.
-
-    Without `return_wait_s`, a gang waits for terminating pods only if it then runs sooner.
-    """
-
-    prefer_previous_node: bool = True
-    previous_node_ttl_s: float = 72 * 3600
-    return_wait_s: float | None = None
-    return_hold_s: float = 0
-    starvation_s: float = 1800
-    partial_gang_s: float = 60
-    reservation_s: float = 300
-    grace_s: int = 900
-    super_pod_size: int = 48
-    reserve_nodes: int = 2
-    has_static_vnpus: bool = False
-    uses_clusterd: bool = True
-    tracks_free_chips: bool = True
-    resource_levels: Mapping[str, tuple[ResourceLevel, ...]] = {}
-    pod_group_s: float = 120
-    min_run_s: float = 0
-    steers_scale_in: bool = True
-    pre_pulls_max: int = 0
-    return_tolerance_percent: int = 0
-    bind_timeout_s: float = 600
-    pull_bytes_per_s: int = 50_000_000
-    image_disk_bytes: int = 0
-    eviction_delay_s: float = 0
 
 
 class Task(msgspec.Struct, frozen=True, kw_only=True, gc=False):
@@ -140,9 +104,9 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     `owner` identifies the workload across restarts; without one, nodes are not remembered.
     `tasks` are the live pods by rank: `running` (bound), `pending`, or gated. `is_npu` says that
     MindCluster manages the `resource`. A job with an `error` is not scheduled. `excluded`
-    has names of nodes that the job must not use, with the reason. `workload` is the
-    `Kind/namespace/name` by which users know it. `checkpoints_s` are the times that it states,
-    the latest first, and 0 for an invalid one.
+    has names of nodes that the job must not use, with the reason, and `claims` are those of other
+    jobs whose nodes it must not use either. `workload` is the `Kind/namespace/name` by which users
+    know it. `checkpoints_s` are the times that it states, the latest first, and 0 for an invalid one.
     """
 
     key: str
@@ -167,6 +131,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     is_distributed: bool = False
     recovery: Recovery = Recovery()
     excluded: tuple[tuple[frozenset[str], str], ...] = ()
+    claims: tuple[RoomClaim, ...] = ()
     error: str = ""
     topology: TopologyBlock | None = None
     workload: str = ""
@@ -177,22 +142,33 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
         """Return the sort key within a queue: by priority, then by age."""
         return -self.priority, not self.created, self.created, self.key
 
+    def behind(self, claims: Iterable[RoomClaim]) -> Job:
+        """Return the job without the use of the claimed nodes."""
+        added = [claim for claim in claims if claim.nodes]
+        return replace(self, claims=(*self.claims, *added)) if added else self
+
 
 def _has_no_controller(pod: Pod) -> bool:
     return pod.owner is None
+
+
+def _may_evict_freely(_: Job) -> Sequence[EvictionReason]:
+    return EvictionReason.RECLAIM, EvictionReason.PREEMPT
 
 
 class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     """What a cycle reads besides the ledger. `grants` are the chips of bound pods, by uid.
 
     `node_pods` has the pods of every scheduler, by the name of their node. A first cycle takes over
-    the holds in `nominations`: the `nominatedNodeName` of pending pods by uid, which the ledger must
+    the claims in `nominations`: the `nominatedNodeName` of pending pods by uid, which the ledger must
     not count. `scale_ups` has what an autoscaler did about pending pods, by uid: the time at which it
     first requested a node, or None if its last answer was a refusal.
     If the scheduler `is_behind_volcano`, no eviction frees a claim for the preemptor.
     `ends_job` tells whether evicting a pod may end its job for good. The replicas of `deployments`
     may be moved. They are by `Job.workload`, and None while they are not known.
     `update_bounds` has the Deployments that are known, also by `Job.workload`.
+    The `assumed` pods look pending, but are being bound, here or by another scheduler.
+    `may_evict` returns the kinds of eviction that the caller can carry out for a job.
     """
 
     config: GangConfig = GangConfig()
@@ -211,6 +187,14 @@ class GangInput(msgspec.Struct, frozen=True, kw_only=True):
     kueue: KueuePods = KueuePods()
     deployments: Mapping[str, DeploymentState] | None = {}
     update_bounds: Mapping[str, UpdateBounds] = {}
+    assumed: Sequence[Assignment] = ()
+    may_evict: Callable[[Job], Sequence[EvictionReason]] = _may_evict_freely
+
+    def evicts_for(self, job: Job) -> list[EvictionReason]:
+        """Return the kinds of eviction that a job may cause, as far as the settings allow them."""
+        config, reasons = self.config, self.may_evict(job)
+        allowed = {EvictionReason.PREEMPT: config.preempts, EvictionReason.RECLAIM: config.reclaims}
+        return [reason for reason in reasons if allowed[reason]]
 
 
 class MissReason(StrEnum):
@@ -281,13 +265,21 @@ class WaitReason(StrEnum):
 
 NODE_SHORTAGES: Final = frozenset({WaitReason.RESOURCES, WaitReason.TOPOLOGY})
 """The reasons that a new node may end. Pods show them as `Unschedulable`."""
+SHORTAGES: Final = NODE_SHORTAGES | {WaitReason.QUEUE}
+"""The reasons that an eviction may end."""
 
 
 class Waiting(msgspec.Struct, frozen=True, gc=False):
-    """The reason why a job waits, and a message with the details."""
+    """The reason why a job waits, and a message with the details.
+
+    The last step of a cycle words the other fields into the message: the `awaited` nodes, which
+    pods are leaving, and the starved jobs `behind` which the job exceeds its queue's limit.
+    """
 
     reason: WaitReason
     message: str
+    awaited: tuple[str, ...] = ()
+    behind: tuple[str, ...] = ()
 
 
 class Blocker(msgspec.Struct, frozen=True, gc=False):
@@ -308,20 +300,3 @@ def split_eviction(message: str) -> tuple[str, str]:
         return "", message
     preemptor, _, wait = message.removeprefix(EVICTED_FOR).partition("; ")
     return preemptor, wait
-
-
-class CycleResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The decisions of one cycle.
-
-    `external_faults` are faulty tasks, with the fault type, that another controller restarts.
-    `nominations` has the nodes that are held or reserved for waiting pods, by uid.
-    A short wait ends at `due_s`, so a cycle should run then even if nothing has changed.
-    """
-
-    assignments: tuple[Assignment, ...] = ()
-    evictions: tuple[Eviction, ...] = ()
-    waiting: Mapping[str, Waiting] = {}
-    external_faults: tuple[tuple[Task, str], ...] = ()
-    nominations: Mapping[str, str] = {}
-    due_s: float = inf
-    blockers: Mapping[str, Blocker] = {}

@@ -1,12 +1,11 @@
 """What the gang scheduler knows of a workload, whether or not the workload has pods."""
 
-from math import inf
 from typing import Self
 
 import msgspec
 
-from springtide.base.timestamps import format_timestamp
 from springtide.model.gang_job import DEFAULT_QUEUE, Job
+from springtide.model.room_claim import ClaimReason, RoomClaim
 
 
 class Wanted(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,6 +83,7 @@ class Home(msgspec.Struct, frozen=True, kw_only=True):
     """The nodes to which an evicted workload returns, by rank.
 
     It `is_held` within `return-hold`, which `expires_s`. A report may not know that time.
+    A workload without its pods is expected back until `absent_until_s`, which is otherwise infinite.
     """
 
     wanted: Wanted
@@ -91,6 +91,7 @@ class Home(msgspec.Struct, frozen=True, kw_only=True):
     nodes: dict[int, str]
     is_held: bool
     expires_s: float
+    absent_until_s: float
     created: str
 
     @property
@@ -100,13 +101,14 @@ class Home(msgspec.Struct, frozen=True, kw_only=True):
         ).sort_key
 
     @property
-    def expiry(self) -> str:
-        if self.expires_s == inf:
-            return "the hold expires"
-        return format_timestamp(self.expires_s)
-
-    @property
-    def reservation(self) -> str:
-        """Return why other jobs stay off the nodes."""
-        end = self.expiry if self.is_held else "its pods are created again"
-        return f"reserved for the evicted job {self.wanted.job} until {end}"
+    def claim(self) -> RoomClaim:
+        """Return the claim of `return-hold` if the home is held, or else that of the gang's turn."""
+        key, nodes = self.wanted.job, frozenset(self.preemption.places)
+        if not self.is_held:
+            return RoomClaim(
+                holder=key, reason=ClaimReason.TURN, nodes=nodes, until_s=self.absent_until_s
+            )
+        nodes = frozenset(self.nodes.values())
+        return RoomClaim(
+            holder=key, reason=ClaimReason.RETURN_HOLD, nodes=nodes, until_s=self.expires_s
+        )

@@ -14,6 +14,7 @@ from msgspec.structs import asdict, replace
 
 from springtide.engine.placement.schedulable import fill_nodes
 from springtide.model.capacity_request import CapacityObject, virtual_owner
+from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
@@ -31,6 +32,7 @@ from springtide.state.cluster_state import ClusterState, ConnectExtenders, build
 from springtide.state.extenders.clients import assume_extenders_agree
 from springtide.state.gang_evictions import evictions_by_workload
 from springtide.state.gang_forecast import GangForecast, needs_cycle, without_promised
+from springtide.state.gang_policies.gang_settings import read_settings
 from springtide.state.inputs import input_report
 from springtide.state.pod_owners import PodOwners
 from springtide.state.queues.admission import (
@@ -271,7 +273,13 @@ class Evaluation:
     def gang_forecast(self) -> GangForecast:
         """Return what the gang scheduler does next with its pods."""
         if not needs_cycle(self.state.snapshot, self.decoded.pods):
-            return GangForecast(evictions=evictions_by_workload(self.decoded))
+            # With an invalid setting, the scheduler does not start even a job that fits.
+            problems: tuple[InputProblem, ...] = ()
+            if any(
+                pod.spec.scheduler_name == GANG_SCHEDULER for pod in self.state.snapshot.pending
+            ):
+                problems = read_settings(self.decoded, is_volcano=False).problems
+            return GangForecast(evictions=evictions_by_workload(self.decoded), problems=problems)
         from springtide.state.gang_forecaster import forecast_gangs  # noqa: PLC0415 - slow to load
 
         return forecast_gangs(self.decoded, self.policies)

@@ -6,6 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
+from springtide.engine.gang_scheduler.result import CycleResult
 from springtide.engine.gang_scheduler.updates import SURPLUS
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.gang import GANG_SCHEDULER, PROMISED_REASONS
@@ -13,10 +14,10 @@ from springtide.model.gang_job import GangInput, Job, WaitReason, split_eviction
 from springtide.model.move import DeploymentState, MoveMark
 from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
+from springtide.model.room_claim import ClaimReason
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_cycle import (
     EARLIER_QUEUES,
-    Cycle,
     next_cycle,
     split_nominations,
 )
@@ -28,7 +29,6 @@ from springtide.state.pod_owners import workload_name
 from springtide.state.present import present_s
 from springtide.state.queues.admission import apply_queues
 from springtide.state.registry import PlacementPolicies
-from springtide.wire.ascend.keys import MOVE_FLAG
 from springtide.wire.documents import DecodedInput
 
 _ABOUT_ROOM: Final = frozenset(
@@ -52,7 +52,7 @@ def forecast_gangs(decoded: DecodedInput, policies: PlacementPolicies) -> GangFo
         if job.tasks and job.workload.startswith("Deployment/")
     }
     gang_input = replace(gang_input, nominations=nominations, deployments=deployments)
-    settings = read_settings(decoded.config_maps, is_volcano=False)
+    settings = read_settings(decoded, is_volcano=False)
     # A scheduler that has rejected a job has found no victims, which outweighs assumed settings.
     rejected = set()
     if settings.assumption and not gang_input.config.eviction_delay_s:
@@ -60,8 +60,8 @@ def forecast_gangs(decoded: DecodedInput, policies: PlacementPolicies) -> GangFo
     cycle = next_cycle(
         gang_input,
         state,
-        settings,
         now_s=present_s(decoded),
+        knows_settings=settings.was_read,
         records=published_entries(decoded, scheduler=GANG_SCHEDULER),
         without_victims=rejected,
     )
@@ -71,7 +71,7 @@ def forecast_gangs(decoded: DecodedInput, policies: PlacementPolicies) -> GangFo
         evicted_for=dict(forecaster.evicted()),
         evictions=evictions_by_workload(decoded),
         assumption=settings.assumption,
-        moves_replicas=settings.flags.get(MOVE_FLAG, False),
+        moves_replicas=settings.config.moves_replicas,
         problems=tuple(
             replace(problem, source=decoded.sources.get(problem.object, ""))
             for problem in (*settings.problems, *_unread_deployments(gang_input, cycle))
@@ -79,11 +79,11 @@ def forecast_gangs(decoded: DecodedInput, policies: PlacementPolicies) -> GangFo
     )
 
 
-def _unread_deployments(gang_input: GangInput, cycle: Cycle) -> list[InputProblem]:
+def _unread_deployments(gang_input: GangInput, cycle: CycleResult) -> list[InputProblem]:
     workloads = set()
     for job in gang_input.jobs:
-        is_waiting = job.key in cycle.result.waiting
-        if is_waiting and any(task.pod.uid in cycle.updates.undecided for task in job.pending):
+        is_waiting = job.key in cycle.waiting
+        if is_waiting and any(task.pod.uid in cycle.undecided for task in job.pending):
             workloads.add(job.workload)
     message = "it was not read, so no eviction for its update is predicted. Add it to the input."
     return [InputProblem(source="", object=name, message=message) for name in sorted(workloads)]
@@ -95,19 +95,23 @@ def _is_rejected(job: Job) -> bool:
 
 
 class _Forecaster:
-    def __init__(self, gang_input: GangInput, cycle: Cycle, promised: Sequence[Pod]) -> None:
+    def __init__(self, gang_input: GangInput, cycle: CycleResult, promised: Sequence[Pod]) -> None:
         self._input = gang_input
         self._jobs = {job.key: job for job in gang_input.jobs}
-        self._waiting = cycle.result.waiting
-        self._blockers = cycle.result.blockers
-        self._losses = cycle.losses
-        self._moves = cycle.moves
-        self._surplus = cycle.updates.surplus_uids
+        self._waiting = cycle.waiting
+        self._blockers = cycle.blockers
+        self._lost_until_s = {
+            claim.holder: claim.until_s
+            for claim in cycle.claims
+            if claim.reason is ClaimReason.LOST_RANKS
+        }
+        self._moves = cycle.new_moves
+        self._surplus = cycle.surplus
         self._begun = [mark for job in gang_input.jobs if (mark := MoveMark.of(job.annotations))]
-        self._nominated = cycle.result.nominations
-        self._held = set(gang_input.nominations.values())
+        self._nominated = cycle.nominations
+        self._claimed = set(gang_input.nominations.values())
         self._promised = {pod.uid for pod in promised}
-        self._assigned = {item.task.pod.uid: item.node for item in cycle.result.assignments}
+        self._assigned = {item.task.pod.uid: item.node for item in cycle.assignments}
         self._reserved = {item.task.pod.uid: item.node for item in cycle.reserved}
         # The pods that are evicted or terminating, by the key of their job.
         self._leaving = {job.key: [task.pod for task in job.terminating] for job in gang_input.jobs}
@@ -117,7 +121,7 @@ class _Forecaster:
         for job in gang_input.jobs:
             for task in job.terminating:
                 self._ending_on[task.pod.node_name].add(job.key)
-        for eviction in cycle.result.evictions:
+        for eviction in cycle.evictions:
             if eviction.preemptor:
                 self._leaving[eviction.job].append(eviction.task.pod)
                 self._victims_for[eviction.preemptor].add(eviction.job)
@@ -136,14 +140,14 @@ class _Forecaster:
                 wait = split_eviction(pod.scheduled_message)[1] or pod.scheduled_reason
                 yield pod.uid, PodForecast(victims=victims, wait=wait, is_promised=True)
             elif node:
-                is_held = node in self._held and pod.uid not in self._input.nominations
-                yield pod.uid, PodForecast(node=node, takes_held_room=is_held)
+                is_claimed = node in self._claimed and pod.uid not in self._input.nominations
+                yield pod.uid, PodForecast(node=node, takes_held_room=is_claimed)
             elif pod.uid in self._reserved and victims:
                 delay_s = self._input.config.eviction_delay_s
                 yield pod.uid, PodForecast(victims=victims, delay_s=delay_s)
             elif waiting and waiting.reason in _ABOUT_ROOM:
                 is_promised = waiting.reason in PROMISED_REASONS and pod.uid in self._nominated
-                loss, blocker = self._losses.get(job.key), self._blockers.get(job.key)
+                blocker = self._blockers.get(job.key)
                 is_surplus = pod.uid in self._surplus
                 # Its job's reason is about the other pods, whose room is on its way.
                 if is_surplus and waiting.reason in PROMISED_REASONS:
@@ -152,7 +156,7 @@ class _Forecaster:
                     wait=waiting.message,
                     is_promised=is_promised,
                     blocker=blocker,
-                    first_until_s=loss.until_s if loss else 0,
+                    first_until_s=self._lost_until_s.get(job.key, 0),
                     moves=moves,
                     is_moving=bool(begun),
                     is_surplus=is_surplus,

@@ -212,7 +212,7 @@ class ClusterInformers:
             status = self._statuses[resource]
             if status.is_forbidden:
                 yield f"{effect}. Grant list and watch on {resource.name}."
-            elif status.error and self.is_served(resource):
+            elif status.failure and self.is_served(resource):
                 yield f"{effect}: {resource.name} cannot be watched. Check that Kueue runs."
         for problem in self.kueue.objects().malformed.values():
             yield f"{effect}: {problem}"
@@ -249,6 +249,7 @@ class ClusterInformers:
             elif resource in self._quotas:
                 records = ((key, entry and entry[0]) for key, entry in buffer.items())
                 self.kueue.apply(resource.kind, records)
+                self.cache.version += bool(buffer)
             elif buffer and resource.kind in self._devices:
                 self._apply_devices(resource.kind, buffer)
             elif resource == JOBS:
@@ -316,6 +317,8 @@ class ClusterInformers:
         for name, entry in buffer.items():
             key = WorkloadKey(resource.group, resource.kind, *name.split("/"))
             gangs, terms = entry[0] if entry else (None, None)
+            before = self.workload_gangs.get(key), self.eviction_terms.get(key)
+            self.cache.version += before != (gangs, terms)
             if gangs is None:
                 self.workload_gangs.pop(key, None)
             else:
@@ -437,7 +440,8 @@ class ClusterInformers:
             "",
             previous,
         }:
-            self._log("interrupted", level="error", kind=resource.name, message=reason)
+            level = "info" if event.is_expiry else "error"
+            self._log("interrupted", level=level, kind=resource.name, message=reason)
         if not self.is_stale:
             self.synced.set()
 

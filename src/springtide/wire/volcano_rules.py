@@ -8,9 +8,9 @@ from msgspec.structs import replace
 
 from springtide.base.resource_names import CPU, MEMORY, PODS
 from springtide.model.config_map import ConfigMap
+from springtide.model.gang_config import VOLCANO_CONFIG_KEY, configures_gang_run
 from springtide.model.queue import Queue
 from springtide.wire import yaml
-from springtide.wire.ascend.keys import VOLCANO_CONFIG_KEY, configures_gang_run
 from springtide.wire.errors import DocumentError
 
 _OVERCOMMIT_FACTOR: Final = 1.2

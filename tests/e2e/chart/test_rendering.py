@@ -11,8 +11,10 @@ from springtide.apps.autoscaler.companion.placeholder_config import (
     DEFAULTS_VARIABLE,
     placeholder_config,
 )
+from springtide.model.gang_config import GangConfig
 from springtide.replicas.wire.config.executor import read_executor
 from springtide.state.registry import PlacementPolicies, build_families, default_device_config
+from springtide.wire.gang_config import parse_config
 from springtide.wire.origin import Origin
 from tests.e2e.support.helm_cluster import helm
 from tools.chart import CHART, generated_files
@@ -190,11 +192,17 @@ def test_a_component_overrides_the_common_settings():
     assert ("PodDisruptionBudget", "gang") not in objects
 
 
+def gang_config(objects):
+    config, errors, near_misses = parse_config(objects["ConfigMap", "gang"]["data"])
+    assert errors == near_misses == []
+    return config
+
+
 def test_the_gang_scheduler_may_create_pods_only_to_pull_images():
     rule = {"apiGroups": [""], "resources": ["pods"], "verbs": ["create"]}
     objects = render("--set=gang.prePullLimit=8")
 
-    assert "--pre-pull-limit=8" in pod_spec(objects, "gang")["containers"][0]["args"]
+    assert gang_config(objects) == GangConfig(pre_pulls_max=8)
     assert rule in objects["ClusterRole", "gang"]["rules"]
     assert rule not in render()["ClusterRole", "gang"]["rules"]
 
@@ -208,9 +216,22 @@ def test_the_gang_scheduler_gets_the_rights_for_moves_only_with_the_setting():
         "replicasets": ["get"],
         "horizontalpodautoscalers": ["list", "watch"],
     }
-    for item, is_on in ((without, False), (objects, True)):
-        assert ("--move-replicas" in pod_spec(item, "gang")["containers"][0]["args"]) is is_on
-        assert item["ConfigMap", "gang"]["data"]["move-replicas"] == str(is_on).lower()
+    assert (gang_config(without), gang_config(objects)) == (
+        GangConfig(),
+        GangConfig(moves_replicas=True),
+    )
+
+
+def test_the_gang_scheduler_reads_its_settings_where_the_reports_do(tmp_path):
+    file = tmp_path / "settings"
+    file.write_text("configurations: [{name: init-params, arguments: {return-hold: 1m}}]")
+
+    objects = render(
+        "--set=gang.preempt=false,gang.enqueue=true", f"--set-file=gang.volcanoConfig={file}"
+    )
+
+    assert gang_config(objects) == GangConfig(preempts=False, enqueues=True, return_hold_s=60)
+    assert "--config=/config" in pod_spec(objects, "gang")["containers"][0]["args"]
 
 
 def test_a_disabled_component_leaves_no_object_or_alert():

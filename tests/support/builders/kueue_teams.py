@@ -1,8 +1,5 @@
 """Teams whose jobs Kueue has admitted, and inference outside Kueue."""
 
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.policies.gang.registry import policy_for
 from tests.support.builders import kueue
 from tests.support.builders.gang_objects import add_objects
 from tests.support.harness.gang_cluster import GangCluster
@@ -12,9 +9,8 @@ class KueueTeams(GangCluster):
     """Each team has a quota, or that and further fields of its ClusterQueue."""
 
     def __init__(self, nodes, **teams):
-        scheduler = GangScheduler(policy_for, (FairShare(waits_for_pods=False),))
         names = (f"n{index}" for index in range(nodes))
-        super().__init__(*names, resource=kueue.GPU, scheduler=scheduler)
+        super().__init__(*names, resource=kueue.GPU)
         for name, team in teams.items():
             quota, spec = team if isinstance(team, tuple) else (team, {})
             add_objects(self, kueue.queue(name, {"gpu": quota}, **{"cohortName": "all", **spec})[0])

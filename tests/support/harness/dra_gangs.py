@@ -4,9 +4,8 @@ import json
 
 from bench.dra_forms import GPU, Form, in_form
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.policies.gang.registry import policy_for
+from springtide.engine.gang_scheduler.cycle import Purpose
+from springtide.policies.gang.registry import build_scheduler
 from tests.support.harness.gang_cluster import GangCluster
 
 DRA_FORMS = (Form.CLAIMS, Form.BACKED)
@@ -43,7 +42,7 @@ class DraGangCluster(GangCluster):
         self.others.clear()
 
     def restart(self):
-        self.scheduler = GangScheduler(policy_for, (FairShare(),))
+        self.scheduler = build_scheduler(Purpose.LIVE)
 
     def leave_claim(self, name):
         """Delete a pod, but keep its claim allocated until the test removes it from `pods`."""

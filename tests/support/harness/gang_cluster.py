@@ -5,14 +5,14 @@ from collections import Counter
 from itertools import count
 
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.model.gang_job import GangConfig
+from springtide.engine.gang_scheduler.cycle import Purpose
+from springtide.model.gang_config import GangConfig
 from springtide.model.npu import ASCEND_910
-from springtide.policies.gang.registry import policy_for
+from springtide.policies.gang.registry import build_scheduler
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.gang_input import build_gang_input
+from springtide.wire.ascend.chip_names import format_chips
 from springtide.wire.ascend.pods import pod_annotations
-from springtide.wire.ascend.values import format_chips
 from springtide.wire.documents import decode
 from springtide.wire.source import InputSource
 
@@ -25,10 +25,10 @@ def config_map(namespace, name, data):
 class GangCluster:
     """Tests may edit `nodes`, `pods`, `groups` and `others`, which hold objects by name."""
 
-    def __init__(self, *nodes, resource=ASCEND_910, scheduler=None, **config):
+    def __init__(self, *nodes, resource=ASCEND_910, **config):
         self.resource = resource
         self.config = GangConfig(**config)
-        self.scheduler = scheduler or GangScheduler(policy_for)
+        self.scheduler = build_scheduler(Purpose.LIVE)
         self.nodes, self.pods, self.groups, self.others = {}, {}, {}, {}
         self.now_s = 0.0
         self._uids = count()
@@ -161,6 +161,7 @@ class GangCluster:
         gang_input, tables, classifier = snapshot or self.snapshot()
         before = dict(tables.ledger.holdings)
         result = self.scheduler.run_cycle(gang_input, tables, classifier, now_s=self.now_s)
+        self.result = result
         assert tables.ledger.holdings == before
         return result
 

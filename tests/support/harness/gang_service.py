@@ -4,9 +4,12 @@ import asyncio
 import json
 from contextlib import asynccontextmanager
 
-from springtide.apps.gang_scheduler.context import GangContext, GangSettings
+from msgspec.structs import replace
+
+from springtide.apps.gang_scheduler.context import GangContext
 from springtide.apps.gang_scheduler.server import standalone_service, volcano_service
 from springtide.edge.serving import HttpRequest
+from springtide.model.gang_config import GangConfig
 from springtide.runtime.service import freeze_heap_after
 from springtide.state.informers import ClusterInformers
 from tests.support.fakes.memory_cluster import MemoryCluster
@@ -14,6 +17,7 @@ from tests.support.fakes.object_store import KINDS, ObjectStore
 from tests.support.harness.autoscaler import VirtualWallClock
 from tests.support.harness.gang_cluster import GangCluster
 
+DEFAULTS = GangConfig()
 RESOURCES = {kind: resource for resource, kind in KINDS.items()}
 CLUSTER_SCOPED = {
     "Node",
@@ -89,7 +93,7 @@ class LiveGangs(MemoryCluster):
         return json.loads(response.body) if response.status == 200 else response.status
 
     @asynccontextmanager
-    async def running(self, *, behind_volcano=False, name="volcano", **settings):
+    async def running(self, *, behind_volcano=False, name="volcano", config=DEFAULTS, **settings):
         """Run a process, which is killed on exit."""
 
         def log(event, **fields):
@@ -104,7 +108,9 @@ class LiveGangs(MemoryCluster):
                 gang_scheduler="" if behind_volcano else name,
                 with_victim_owners=True,
             ),
-            settings=GangSettings(scheduler_name=name, namespace="default", **settings),
+            scheduler_name=name,
+            namespace="default",
+            config=replace(config, **settings),
             clock=VirtualWallClock(),
             wall_clock=VirtualWallClock(),
             log=log,

@@ -3,10 +3,8 @@
 import msgspec
 
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.engine.gang_scheduler.lookahead import Lookahead
-from springtide.policies.gang.registry import policy_for
+from springtide.engine.gang_scheduler.cycle import Purpose
+from springtide.policies.gang.registry import build_scheduler
 from springtide.state.gang_policies.stored_records import restore_entries, stored_entries
 from springtide.wire.gang_records import CacheEntry, encode_cache
 from tests.support.harness.gang_cluster import GangCluster
@@ -25,8 +23,7 @@ class PeakCluster(GangCluster):
         self.restart_scheduler()
 
     def restart_scheduler(self):
-        self.lookahead = Lookahead()
-        self.scheduler = GangScheduler(policy_for, (FairShare(), self.lookahead))
+        self.scheduler = build_scheduler(Purpose.LIVE)
 
     def change_leader(self):
         """Restart the scheduler with what it has stored."""

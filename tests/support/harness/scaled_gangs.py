@@ -3,7 +3,7 @@
 import asyncio
 
 from springtide.model.gang import GANG_SCHEDULER
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from springtide.state.informers import watched_resources
 from springtide.wire.k8s.api_resources import gang_resources
 from tests.support.builders.gpu_clusters import GPU, plain_node

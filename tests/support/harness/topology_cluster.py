@@ -1,6 +1,6 @@
 """Clusters on which every topology policy can run."""
 
-from springtide.model.gang_job import ResourceLevel
+from springtide.model.gang_config import ResourceLevel
 from tests.support.harness.gang_cluster import GangCluster
 
 POLICY = "huawei.com/schedule_policy"
@@ -43,7 +43,7 @@ class TopologyCluster(GangCluster):
     def restore_ranks(self, nodes, job="job"):
         """Record where ranks ran, as in `a00 - b01`."""
         node_by_rank = {rank: node for rank, node in enumerate(nodes.split()) if node != "-"}
-        self.scheduler.cache.restore(job, node_by_rank, last_seen_s=self.now_s)
+        self.scheduler.history.cache.restore(job, node_by_rank, last_seen_s=self.now_s)
 
     def place(self, size, annotations, *, name="job", **options):
         """Create a job's missing pods, run a cycle, and return its nodes or why it waits."""

@@ -32,4 +32,4 @@ def test_moves_add_work_where_replicas_are_scattered():
 def test_a_run_in_which_nothing_can_move_is_the_same_with_the_setting():
     objects = *cluster(4), service(1, 3, 1), indexed_job("a", 3), indexed_job("b", 2)
 
-    assert simulated(*objects, moves_replicas=True) == simulated(*objects)
+    assert simulated(*objects, settings={"move-replicas": "true"}) == simulated(*objects)

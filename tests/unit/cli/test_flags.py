@@ -44,4 +44,6 @@ def test_gang_servers_receive_their_flags(
 
     assert run(["gang", command, "-n", "batch", "--persist-cache=false"]) == 0
 
-    assert [(flags.namespace, flags.persist_cache) for flags in received] == [("batch", False)]
+    assert [(flags.namespace, flags.settings) for flags in received] == [
+        ("batch", {"persist-cache": "false"})
+    ]

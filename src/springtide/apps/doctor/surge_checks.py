@@ -15,7 +15,6 @@ from springtide.model.update import SURGE_REMEDY
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_cycle import next_cycle, split_nominations
 from springtide.state.gang_policies.gang_input import build_gang_input
-from springtide.state.gang_policies.gang_settings import read_settings
 from springtide.wire.documents import DecodedInput
 from springtide.wire.k8s.controllers.ownership import implied_owners
 from springtide.wire.k8s.installation import Deployment
@@ -49,11 +48,10 @@ def _check_scheduler(
     decoded, _ = split_nominations(replace(decoded, pods=pods, manifests=()))
     state = build_cluster_state(decoded)
     gang_input = build_gang_input(decoded, state, scheduler_name=scheduler)
-    settings = read_settings(decoded.config_maps, is_volcano=scheduler == VOLCANO_SCHEDULER)
     caveat = ", unless a node is added in time" if gang_input.config.eviction_delay_s else ""
     for label, pod in surges.items():
-        cycle = next_cycle(_with_one_demand(gang_input, pod), state, settings, now_s=now_s)
-        if gangs := list(_stopped_gangs(gang_input.jobs, cycle.result.evictions)):
+        cycle = next_cycle(_with_one_demand(gang_input, pod), state, now_s=now_s)
+        if gangs := list(_stopped_gangs(gang_input.jobs, cycle.evictions)):
             message = (
                 f"A rolling update would now evict {join_truncated(gangs)} "
                 f"for the extra pod of maxSurge{caveat}."

@@ -4,7 +4,9 @@ from collections.abc import Mapping
 from math import ceil, inf
 
 from springtide.apps.gang.workloads import HOUR_S, START_S
-from springtide.model.gang_job import CycleResult, GangConfig, Job, WaitReason
+from springtide.engine.gang_scheduler.result import CycleResult
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import Job, WaitReason
 
 
 class CycleTimer:

@@ -10,7 +10,7 @@ from springtide.apps.gang.controllers import PodController
 from springtide.apps.gang.tenants import ServiceTenant, Tenant
 from springtide.apps.gang.workloads import START_S, unbound
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.gang_scheduler.moves import Mover
+from springtide.engine.gang_scheduler.result import CycleResult
 from springtide.engine.gang_scheduler.services import is_replica
 from springtide.model.move import MOVE_ANNOTATION, DeploymentState, Move, MoveStep
 from springtide.model.workload import HASH_LABEL
@@ -55,9 +55,9 @@ class Successors(Tenant):
     def next_event_s(self, now_s: int) -> float:
         return min(super().next_event_s(now_s), self._ready_s)
 
-    def carry_out(self, mover: Mover, now_s: int) -> bool:
+    def carry_out(self, result: CycleResult, now_s: int) -> bool:
         """Make the writes of a cycle, and return whether there were any."""
-        for new in mover.new:
+        for new in result.new_moves:
             template = unbound(new.replica)
             successor = replace(
                 template,
@@ -69,10 +69,10 @@ class Successors(Tenant):
                 annotations={**template.annotations, MOVE_ANNOTATION: str(new.mark)},
             )
             self.controller.pods[successor.key] = successor
-        ending = [move for move in mover.moves if move.step not in {MoveStep.PLACE, MoveStep.LOAD}]
+        ending = [move for move in result.moves if move.step not in {MoveStep.PLACE, MoveStep.LOAD}]
         for move in ending:
             self._end(move, now_s)
-        return bool(mover.new or ending)
+        return bool(result.new_moves or ending)
 
     def _end(self, move: Move, now_s: int) -> None:
         successor, replica = move.successor, move.replica

@@ -9,6 +9,7 @@ from msgspec.structs import replace
 from springtide.apps.gang.report import EvictionReport, GangPlanReport, JobReport, RankReport
 from springtide.base.formatting import format_age
 from springtide.engine.gang_scheduler.policy import InvalidJobError
+from springtide.engine.gang_scheduler.result import CycleResult
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.gang_job import (
     NO_RANK,
@@ -29,7 +30,6 @@ from springtide.state.cluster_state import build_cluster_state
 from springtide.state.evaluation import Demand, evaluate
 from springtide.state.gang_cycle import (
     EARLIER_QUEUES,
-    Cycle,
     next_cycle,
     split_nominations,
 )
@@ -63,7 +63,7 @@ def plan_gangs(
     )
     state, queued = evaluation.released, evaluation.queued
     earlier = build_cluster_state(previous, policies=policies)
-    holds = {pod.uid: Waiting(WaitReason.QUEUE, f"it {reason}") for pod, reason in queued}
+    gated = {pod.uid: Waiting(WaitReason.QUEUE, f"it {reason}") for pod, reason in queued}
     placed: list[Assignment] = []
     evictions: list[Eviction] = []
     problems: list[InputProblem] = []
@@ -74,23 +74,23 @@ def plan_gangs(
         gang_input = build_gang_input(decoded, state, scheduler_name=name)
         if is_volcano(decoded, name):
             gang_input = behind_volcano(gang_input, decoded)
-        settings = read_settings(decoded.config_maps, is_volcano=is_volcano(decoded, name))
+        settings = read_settings(decoded, is_volcano=is_volcano(decoded, name))
         cycle = next_cycle(
             replace(gang_input, nominations=nominations),
             state,
-            settings,
             now_s=now_s,
+            knows_settings=settings.was_read,
             records=published_entries(decoded, scheduler=name),
             earlier=build_gang_input(previous, earlier, config=gang_input.config),
             taken=placed,
         )
-        placed += (*cycle.result.assignments, *cycle.reserved)
-        evictions += cycle.result.evictions
+        placed += (*cycle.assignments, *cycle.reserved)
+        evictions += cycle.evictions
         problems += gang_input.problems
-        problems += _split_warnings(decoded, gang_input.jobs, cycle.result.evictions)
-        reports += _job_reports(gang_input, cycle, holds)
-        notes += dict.fromkeys(item.advice for item in cycle.result.evictions if item.advice)
-        evicts = any(eviction.preemptor for eviction in cycle.result.evictions)
+        problems += _split_warnings(decoded, gang_input.jobs, cycle.evictions)
+        reports += _job_reports(gang_input, cycle, gated)
+        notes += dict.fromkeys(item.advice for item in cycle.evictions if item.advice)
+        evicts = any(eviction.preemptor for eviction in cycle.evictions)
         if name == GANG_SCHEDULER and settings.assumption and (evicts or decoded.is_live):
             notes.append(settings.assumption)
         if evicts and (delay_s := gang_input.config.eviction_delay_s):
@@ -137,17 +137,17 @@ def _scheduler_names(decoded: DecodedInput, state: AdmittedState) -> list[str]:
 
 
 def _job_reports(
-    gang_input: GangInput, cycle: Cycle, holds: Mapping[str, Waiting]
+    gang_input: GangInput, cycle: CycleResult, gated: Mapping[str, Waiting]
 ) -> Iterator[tuple[Job, JobReport]]:
-    """Yield the jobs that have pods which are pending, or which a queue `holds`, by UID."""
+    """Yield the jobs that have pods which are pending, or `gated` by a queue, by UID."""
     placed: dict[str, list[Assignment]] = defaultdict(list)
-    for assignment in (*cycle.result.assignments, *cycle.reserved):
+    for assignment in (*cycle.assignments, *cycle.reserved):
         placed[assignment.job].append(assignment)
     for job in gang_input.jobs:
-        held = [holds[task.pod.uid] for task in job.tasks if task.pod.uid in holds]
-        if job.pending or held:
-            waiting = cycle.result.waiting.get(job.key) or next(iter(held), None)
-            yield job, _job_report(job, len(job.pending) + len(held), placed[job.key], waiting)
+        reasons = [gated[task.pod.uid] for task in job.tasks if task.pod.uid in gated]
+        if job.pending or reasons:
+            waiting = cycle.waiting.get(job.key) or next(iter(reasons), None)
+            yield job, _job_report(job, len(job.pending) + len(reasons), placed[job.key], waiting)
 
 
 def _kueue_topologies(state: AdmittedState) -> Iterator[InputProblem]:

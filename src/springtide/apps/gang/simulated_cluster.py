@@ -22,14 +22,13 @@ from springtide.apps.gang.tenants import ServiceTenant, Tenant, WorkloadTenant
 from springtide.apps.gang.workloads import HOUR_S, START_S, STEP_S
 from springtide.base.timestamps import format_timestamp, parse_timestamp
 from springtide.edge.machine import MachineClock
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.engine.gang_scheduler.lookahead import Lookahead
-from springtide.engine.gang_scheduler.moves import Mover
+from springtide.engine.gang_scheduler.cycle import Purpose
+from springtide.engine.gang_scheduler.result import CycleResult
 from springtide.model.deletion_costs import cost_patch
-from springtide.model.gang_job import Assignment, CycleResult, GangConfig, GangInput, Job
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import Assignment, GangInput, Job
 from springtide.model.pod import Pod
-from springtide.policies.gang.registry import policy_for
+from springtide.policies.gang.registry import build_scheduler
 from springtide.state.cache import ClusterCache
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.gang_input import GangInputBuilder
@@ -70,10 +69,9 @@ class SimulatedCluster:
         self._cache = ClusterCache(objects, PlacementPolicies(), with_preferences=True)
         self._claims = SimulatedClaims(objects.device_objects)
         self._inputs = GangInputBuilder()
-        self._lookahead = Lookahead()
         self._successors = next((item for item in tenants if isinstance(item, Successors)), None)
-        self._mover = Mover(fair_share := FairShare(), interval_s=0)
-        self._scheduler = GangScheduler(policy_for, (fair_share, self._mover, self._lookahead))
+        self._scheduler = build_scheduler(Purpose.SIMULATION)
+        self._result = CycleResult()
         self._devices = devices_by_node(images.nodes.values(), objects.device_objects)
         self._timer = CycleTimer(config)
         self._now_s = START_S
@@ -94,7 +92,7 @@ class SimulatedCluster:
             elif (
                 now_s >= self._timer.due_s
                 or (any(changes) and self._has_decisions())
-                or (has_new_images and self._lookahead.refused)  # A size may be known now.
+                or (has_new_images and self._result.refused_pulls)  # A size may be known now.
             ):
                 self._run_cycle(now_s)
             self._pre_pull(now_s)
@@ -133,7 +131,7 @@ class SimulatedCluster:
         """Return whether there is anything to place, or to prepare for."""
         if self._config.pre_pulls_max or any(t.controller.missing for t in self._tenants):
             return True
-        return not (self._mover.is_idle and all(pod.node_name for pod in self._pods()))
+        return not (self._scheduler.mover.is_idle and all(pod.node_name for pod in self._pods()))
 
     def _fill(self) -> None:
         """Place the pods that fit at the start. They count as running already."""
@@ -152,7 +150,7 @@ class SimulatedCluster:
             gang_input = self._inputs.build(cache.input(), state, config=self._config)
             if self._successors:
                 gang_input = replace(gang_input, deployments=self._successors.deployments)
-            result = self._scheduler.run_cycle(
+            result = self._result = self._scheduler.run_cycle(
                 gang_input, state.tables, state.classifier, now_s=now_s
             )
         jobs = {job.key: job for job in gang_input.jobs}
@@ -170,13 +168,13 @@ class SimulatedCluster:
         for tenant in self._tenants:
             if keys := evicted & tenant.controller.pods.keys():
                 tenant.evict(sorted(keys), now_s)
-        if self._successors and self._successors.carry_out(self._mover, now_s):
+        if self._successors and self._successors.carry_out(result, now_s):
             self._timer.due_s = now_s + 1
         self._write_deletion_costs()
         return result
 
     def _write_deletion_costs(self) -> None:
-        costs = self._lookahead.deletion_costs
+        costs = self._result.deletion_costs
         for tenant in self._workloads:
             pods = tenant.controller.pods
             for key, pod in pods.items():
@@ -292,10 +290,10 @@ class SimulatedCluster:
 
     def _pre_pull(self, now_s: int) -> None:
         """Begin the pulls that the last cycle asked for, as far as earlier ones have made way."""
-        images, lookahead, limit = self._images, self._lookahead, self._config.pre_pulls_max
-        wanted = [p for p in lookahead.pulls if not images.is_requested(p.node, p.task.pod)]
+        images, limit = self._images, self._config.pre_pulls_max
+        wanted = [p for p in self._result.pulls if not images.is_requested(p.node, p.task.pod)]
         busy = {node: at_s for node, at_s in self._pre_pulls_s.items() if at_s > now_s}
-        for item in lookahead.limiter.start(wanted, busy, limit, now_s):
+        for item in self._scheduler.lookahead.limiter.start(wanted, busy, limit, now_s):
             busy[item.node] = images.request(item.node, item.task.pod, now_s)
             self._count(item.task.pod, pre_pulls=1)
         self._pre_pulls_s = busy

@@ -50,7 +50,8 @@ from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.services import is_service
 from springtide.engine.scheduler.scoring.image_locality import listed_bytes
 from springtide.model.gang import GangApi
-from springtide.model.gang_job import GangConfig, GangInput, Job
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import GangInput, Job
 from springtide.model.ledger import Ledger
 from springtide.model.node import Node
 from springtide.model.problem import InputProblem
@@ -58,10 +59,12 @@ from springtide.policies.gang.registry import policy_for, policy_name
 from springtide.state.checks.completeness import denied_pods, unplanned_pods
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.gang_input import build_gang_input
+from springtide.state.gang_policies.gang_settings import reject_invalid_settings
 from springtide.state.inputs import InvalidInputError, input_report
 from springtide.state.reporting.sections import InputReport, problem_reports
 from springtide.state.workload_demand import with_workload_demand, without_pods
 from springtide.wire.documents import DecodedInput
+from springtide.wire.gang_config import with_flags
 from springtide.wire.k8s import schema
 
 _KINDS: Final = ("training", "inference", BACKGROUND)
@@ -72,8 +75,7 @@ _CACHED_IMAGES: Final = 3
 class SimulationOptions(msgspec.Struct, frozen=True, kw_only=True):
     """A node pulls a workload's images in `pull_s` if no node lists their size.
 
-    `cached_images` overrides the size of the disks, and `pull_bytes_per_s` and `return_hold_s` the
-    scheduler's settings.
+    `cached_images` overrides the size of the disks, and `settings` those of the input, by key.
     Demand differs between days by up to `variation`. A training job runs for `job_s` on average.
     With `states_checkpoints`, every job acts as if its pods had the annotation for that.
     A replay gives `hourly_replicas` and `submissions` by job, in place of the drawn ones.
@@ -86,10 +88,7 @@ class SimulationOptions(msgspec.Struct, frozen=True, kw_only=True):
     pull_s: float
     variation: float = 0.2
     job_s: float = 48 * HOUR_S
-    pre_pulls_max: int = 0
-    moves_replicas: bool = False
-    pull_bytes_per_s: int | None = None
-    return_hold_s: float | None = None
+    settings: Mapping[str, str] = {}
     states_checkpoints: bool = False
     hourly_replicas: Mapping[str, Sequence[int]] = {}
     submissions: Mapping[str, Sequence[Submission]] = {}
@@ -153,18 +152,15 @@ class _Scenario:
         self.decoded = decoded = with_workload_demand(decoded, None)
         state = build_cluster_state(decoded, with_preferences=True)
         gang_input, snapshot = build_gang_input(decoded, state), state.snapshot
+        reject_invalid_settings(gang_input.problems)
         self.hours = options.days * DAY_HOURS
         self.jobs = _simulated_jobs(gang_input, self.hours)
         unplanned = (*unplanned_pods(snapshot.blocked), *denied_pods(snapshot.denied))
         self.problems = (*state.problems, *gang_input.problems, *unplanned)
         self._options = options
-        self._bytes_per_s = options.pull_bytes_per_s or gang_input.config.pull_bytes_per_s
-        self._sizes = _image_bytes(self.jobs, snapshot.ledger, options.pull_s * self._bytes_per_s)
-        config = replace(
-            gang_input.config, tracks_free_chips=True, pre_pulls_max=options.pre_pulls_max
-        )
-        if options.return_hold_s is not None:
-            config = replace(config, return_hold_s=options.return_hold_s)
+        config = replace(with_flags(gang_input.config, options.settings), tracks_free_chips=True)
+        default_bytes = options.pull_s * config.pull_bytes_per_s
+        self._sizes = _image_bytes(self.jobs, snapshot.ledger, default_bytes)
         self._config, self._disks = _with_disks(
             config, decoded.nodes, self.jobs, self._sizes, options.cached_images
         )
@@ -178,7 +174,7 @@ class _Scenario:
         leaving = [pod for pod in decoded.pods if pod.uid in simulated or pod.is_terminating]
         devices = without_pods(decoded, leaving).device_objects
         tenants = list(self._tenants())
-        if prefers and self._options.moves_replicas:
+        if prefers and self._config.moves_replicas:
             tenants.append(Successors(PodController(ControllerRules(), SeededRng(0)), tenants))
         return SimulatedCluster(
             replace(
@@ -186,7 +182,7 @@ class _Scenario:
             ),
             replace(self._config, prefer_previous_node=prefers),
             tenants,
-            ImageCaches(decoded.nodes, self._disks, self._sizes, self._bytes_per_s),
+            ImageCaches(decoded.nodes, self._disks, self._sizes, self._config.pull_bytes_per_s),
             on_restart=on_restart,
         )
 

@@ -16,8 +16,8 @@ from springtide.model.gang_job import Job
 from springtide.model.pod import Pod
 from springtide.state.inputs import InvalidInputError
 from springtide.wire.ascend.keys import RANK_ANNOTATION
-from springtide.wire.ascend.values import is_integer
 from springtide.wire.k8s.controllers.table import LEADER_WORKER_SET
+from springtide.wire.values import is_integer
 
 PROFILE_ANNOTATION: Final = "springtide.io/daily-replicas"
 HOUR_S: Final = 3600

@@ -5,6 +5,7 @@ An implicit claim is always deleted, as by kube-scheduler, because its requests 
 """
 
 from collections.abc import Container, Iterable, Iterator
+from math import inf
 from typing import Final
 
 from springtide.apps.gang_scheduler.claim_writer import (
@@ -41,6 +42,13 @@ class AbandonedClaims:
         now_s = self._context.clock.monotonic_s()
         return any(now_s < found_s + DELETION_S_MAX for found_s in self._found_s.values())
 
+    @property
+    def overdue_s(self) -> float:
+        """Return when the provisioning of a waiting pod's volume first outlasts `bind-timeout`."""
+        return min(self._selected_s.values(), default=inf) + (
+            self._context.config.bind_timeout_s or inf
+        )
+
     def find_implicit(self) -> list[Pod]:
         """Return the pods that have an implicit claim, although they are not being bound."""
         cache, now_s = self._context.informers.cache, self._context.clock.monotonic_s()
@@ -49,7 +57,7 @@ class AbandonedClaims:
             return []
         pods = []
         for pod in cache.unbound.values():
-            is_ours = pod.spec.scheduler_name == self._context.settings.scheduler_name
+            is_ours = pod.spec.scheduler_name == self._context.scheduler_name
             claim = claims.get(implicit_claim_key(pod))
             if is_ours and claim and pod.uid not in self._binding:
                 self._found_s[claim.uid] = before.get(claim.uid, now_s)
@@ -123,7 +131,7 @@ class AbandonedClaims:
 
     def _overdue(self, pod: Pod) -> list[VolumeClaim]:
         now_s = self._context.clock.monotonic_s()
-        timeout_s = self._context.settings.config.bind_timeout_s
+        timeout_s = self._context.config.bind_timeout_s
         return [
             claim
             for claim in self._provisioning(pod)

@@ -30,7 +30,10 @@ _READS_MAX: Final = 16
 class AbsentWorkloads:
     """Neither method may be called during a cycle."""
 
-    def __init__(self, context: GangContext, history: History) -> None:
+    def __init__(
+        self, context: GangContext, history: History, on_ended: Callable[[], None]
+    ) -> None:
+        self._on_ended = on_ended
         self._context = context
         self._history = history
         self._read_s: dict[str, float] = {}
@@ -69,6 +72,7 @@ class AbsentWorkloads:
             if not any(map(_is_over, workloads.values())):
                 return
         self._ended.add(key)
+        self._on_ended()
 
 
 def _is_over(entry: WorkloadEntry) -> bool:

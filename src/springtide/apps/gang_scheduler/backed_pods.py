@@ -26,13 +26,19 @@ class BackedPods:
         self._problem = ""
         self._due_s = -inf
 
+    @property
+    def retry_s(self) -> float:
+        """Return when to check again for a permission that is missing."""
+        is_ahead = self._context.clock.monotonic_s() < self._due_s
+        return self._due_s if self._problem and is_ahead else inf
+
     async def check_permissions(self) -> None:
         """Ask the API server whether claims may be created and deleted, if a pod needs that."""
         context, cache = self._context, self._context.informers.cache
         backing = classes_by_resource(cache.objects.device_objects.classes.values())
         if not backing or context.clock.monotonic_s() < self._due_s:
             return
-        name = context.settings.scheduler_name
+        name = context.scheduler_name
         specs = {pod.spec for pod in cache.unbound.values() if pod.spec.scheduler_name == name}
         if all(extended_names(spec).isdisjoint(backing) for spec in specs):
             return

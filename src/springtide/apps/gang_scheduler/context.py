@@ -11,22 +11,9 @@ from springtide.base.clock import Clock, WallClock
 from springtide.edge.cluster import ObjectRef, pod_ref
 from springtide.edge.cluster.port import SchedulerCluster
 from springtide.edge.json_log import Log
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from springtide.model.pod import Pod
 from springtide.state.informers import ClusterInformers
-
-
-class GangSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The flags of `gang run` and `gang volcano`."""
-
-    scheduler_name: str
-    namespace: str
-    config: GangConfig = GangConfig()
-    persists_cache: bool = True
-    preempts: bool = True
-    reclaims: bool = True
-    enqueues: bool = False
-    moves_replicas: bool = False
 
 
 class GangContext(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,7 +21,9 @@ class GangContext(msgspec.Struct, frozen=True, kw_only=True):
 
     cluster: SchedulerCluster
     informers: ClusterInformers
-    settings: GangSettings
+    scheduler_name: str
+    namespace: str
+    config: GangConfig
     clock: Clock
     wall_clock: WallClock
     log: Log

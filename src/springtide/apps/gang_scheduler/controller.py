@@ -2,14 +2,18 @@
 
 A planned bind stays in `unconfirmed`, and keeps its chips, until the informer shows that its pod is
 bound or gone. A slow watch or a lost response therefore cannot cause a chip to be given out twice.
+
+A cycle runs only if the cluster has changed, a write is under way or a timer is due. So whatever
+waits in a cycle must set a timer: the engine with its `CycleClock`, and this package with `wake_at`.
 """
 
 import asyncio
 from abc import ABC, abstractmethod
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Hashable, Iterable, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from functools import partial
+from math import inf
 from typing import Final, Never
 
 from springtide.apps.gang_scheduler.absent_workloads import AbsentWorkloads
@@ -22,7 +26,7 @@ from springtide.apps.gang_scheduler.fault_store import FaultStore
 from springtide.apps.gang_scheduler.job_tracking import spared_pods
 from springtide.apps.gang_scheduler.move_writer import MoveWriter
 from springtide.apps.gang_scheduler.owners import group_or_pod, users_object
-from springtide.apps.gang_scheduler.planner import Decisions, GangPlanner, PlannedBind
+from springtide.apps.gang_scheduler.planner import Decisions, GangPlanner, Observations, PlannedBind
 from springtide.apps.gang_scheduler.pre_pulls import PrePuller
 from springtide.apps.gang_scheduler.scale_up_events import ScaleUpEvents
 from springtide.apps.gang_scheduler.start_times import StartTimes
@@ -31,23 +35,27 @@ from springtide.apps.gang_scheduler.succeeded_victims import SucceededVictims
 from springtide.apps.gang_scheduler.suspensions import Resumptions
 from springtide.edge.cluster import ClusterError, MetadataPatch
 from springtide.edge.json_log import log_exception
+from springtide.engine.gang_scheduler.clock import PERIOD_S
 from springtide.engine.gang_scheduler.partial_gangs import FIRST_BIND_ANNOTATION
 from springtide.model.event import ObjectReference, RecordEvent
-from springtide.model.gang_job import Eviction, Job
+from springtide.model.gang_job import Eviction, EvictionReason, Job
 from springtide.model.pod import Pod
 from springtide.runtime.events import BACKLOG_MAX, EventRecorder
 from springtide.state.cluster_state import ClusterState
 from springtide.wire.ascend.keys import FAULT_ANNOTATION
 
-PERIOD_S: Final = 1.0
-"""The time between cycles while nothing changes. Fault escalation counts cycles of this length."""
 PAUSE_S_MIN: Final = 0.05
-IDLE_S_MAX: Final = 30.0
+RECHECK_S: Final = 30.0
+"""A cycle follows the last change after this time, for work that is done at most so often."""
+RESYNC_S: Final = 120.0
+"""A cycle runs at least this often, which keeps the times in the stored records recent."""
 RETRY_S: Final = 2.0
 REQUESTS_MAX: Final = 32
 _OWNER_READS_MAX: Final = 4
 _EVICT: Final = "evict"
 _TELL_OWNER: Final = "owner_event"
+_BETWEEN_CYCLES: Final = frozenset({"config_map", "pre_pull", "restore_evictions", "resume"})
+"""The operations that need no cycle to be tried again."""
 
 
 class GangController(ABC):
@@ -55,35 +63,40 @@ class GangController(ABC):
 
     def __init__(self, context: GangContext) -> None:
         self.context = context
-        self.planner = GangPlanner(context, self.prepare)
+        self.planner = GangPlanner(context, self.prepare, self.may_evict)
         self.decisions = Decisions()
         self.unconfirmed: dict[str, PlannedBind] = {}
         self.requests = asyncio.Semaphore(REQUESTS_MAX)
         self._owner_reads = asyncio.Semaphore(_OWNER_READS_MAX)
         self._log = EvictionLog(context, self._tell_owner)
         self._store = StateStore(context, self.planner.scheduler.history, self._log)
-        self._absent = AbsentWorkloads(context, self.planner.scheduler.history)
+        self._absent = AbsentWorkloads(context, self.planner.scheduler.history, self.invalidate)
         self._events = ScaleUpEvents(context)
-        self._deployments = DeploymentWatch(moves_replicas=context.settings.moves_replicas)
+        self._deployments = DeploymentWatch(moves_replicas=context.config.moves_replicas)
         self._moves = MoveWriter(context, self.record)
         self._faults = FaultStore(context, self.planner.scheduler.history)
         self._recorder = EventRecorder(
-            context.cluster, context.wall_clock, component=context.settings.scheduler_name
+            context.cluster, context.wall_clock, component=context.scheduler_name
         )
-        self._puller = PrePuller(context, self.planner.lookahead.limiter, self.record)
-        self._start_times = StartTimes(context.settings.config.previous_node_ttl_s)
-        self._costs = CostWriter(context, self.invalidate)
+        self._puller = PrePuller(context, self.planner.scheduler.lookahead.limiter, self.record)
+        self._start_times = StartTimes(context.config.previous_node_ttl_s)
+        self._costs = CostWriter(context, self.wake_at)
         self._victims = SucceededVictims(context, self._record_event)
         self._evictor = Evictor(context, self._tell_owner)
         self._resumptions = Resumptions(context)
         self._group = asyncio.TaskGroup()
         self._running: set[tuple[str, Hashable]] = set()
         self._order_ns = 0
-        self._planned = (-1, 0.0)
+        self._seen: Observations | None = None
+        self._due_s = self._changed_s = -inf
 
     @abstractmethod
     def prepare(self, job: Job, state: ClusterState, /) -> Job:
         """Return a pending job as the engine should see it. Runs in the cycle's thread."""
+
+    @abstractmethod
+    def may_evict(self, job: Job, /) -> Sequence[EvictionReason]:
+        """Return the kinds of eviction that can be carried out for a job. Runs in that thread too."""
 
     @abstractmethod
     async def act(self) -> None:
@@ -119,11 +132,12 @@ class GangController(ABC):
                 spent_s = PERIOD_S
                 try:
                     if not context.informers.is_stale:
-                        spent_s = await self._cycle()
+                        spent_s = await self._tick()
                 except Exception as error:  # noqa: BLE001 - the top of the loop
+                    self._due_s = -inf
                     context.metrics.errors.labels("cycle").inc()
                     log_exception(context.log, "cycle", error)
-                left_s = self.decisions.result.due_s - context.wall_clock.unix_s()
+                left_s = self._due_s - clock.monotonic_s()
                 period_s = min(left_s, PERIOD_S) if left_s > 0 else PERIOD_S
                 deadline_s = clock.monotonic_s() + period_s
                 # The pause lets events accumulate and leaves CPU time for writes.
@@ -143,6 +157,8 @@ class GangController(ABC):
             except ClusterError as error:
                 self.context.report_error(operation, error)
                 await asyncio.sleep(RETRY_S)
+                if operation not in _BETWEEN_CYCLES:
+                    self.wake_at(-inf)
             finally:
                 self._running.discard((operation, key))
 
@@ -208,41 +224,58 @@ class GangController(ABC):
         self._order_ns = max(self._order_ns + 1, int(self.context.wall_clock.unix_s() * 1e9))
         return str(self._order_ns)
 
+    def wake_at(self, at_s: float) -> None:
+        """Ask for a cycle at a monotonic time. An earlier cycle forgets that, so ask again in each."""
+        self._due_s = min(self._due_s, at_s)
+
     def invalidate(self) -> None:
-        """Run a cycle soon, even if the cluster has not changed."""
-        self._planned = (-1, 0.0)
+        """Run a cycle at once, even if the cluster has not changed."""
+        self._seen = None
         self.context.informers.changed.set()
 
-    async def _cycle(self) -> float:
-        """Plan and act, and return the time spent on planning for a changed cluster."""
-        context, started_s = self.context, self.context.clock.monotonic_s()
-        # 1. Apply the buffered events first: the cache must not change while the thread reads it.
-        cache, (version, planned_s) = context.informers.flush(), self._planned
+    async def _tick(self) -> float:
+        """Run a cycle if one is due, and return the time spent on planning for a changed cluster."""
+        informers, spent_s = self.context.informers, 0.0
+        # Apply the buffered events first: the cache must not change while the thread reads it.
+        seen = Observations(
+            informers.flush().version,
+            informers.unreadable_pods,
+            self._events.scale_ups(),
+            self._deployments.deployments(),
+            self._deployments.update_bounds(),
+        )
         for uid, resume in self._resumptions.writes():
             self.start("resume", uid, resume)
-        # 2. Skip an idle, unchanged cluster, but write a status that was deferred or has failed.
-        if (
-            self.decisions.is_idle
-            and version == cache.version
-            and started_s < planned_s + IDLE_S_MAX
-        ):
+        if seen != self._seen:
+            self._seen, self._changed_s = seen, self.context.clock.monotonic_s()
+            spent_s = await self._cycle(seen)
+        elif self.context.clock.monotonic_s() >= self._due_s:
+            await self._cycle(seen)
+        else:
             self._publish()
-            return 0
-        self._planned = cache.version, started_s
-        # 3. Drop the binds that the cache shows as settled; the plan holds chips for all others.
+        # These follow up on the last cycle, with timers of their own.
+        for key, write in self._puller.writes(self.decisions):
+            self.start("pre_pull", key, write)
+        for owner, read in self._absent.reads(self.decisions.absent):
+            self.start("read_owner", owner, read)
+        return spent_s
+
+    async def _cycle(self, seen: Observations) -> float:
+        """Plan and act, and return the time spent on planning."""
+        context, started_s = self.context, self.context.clock.monotonic_s()
+        cache, earlier = context.informers.cache, self.decisions.result
+        self._due_s = started_s + RESYNC_S
+        # 1. Drop the binds that the cache shows as settled; the plan holds chips for all others.
         now_s = context.wall_clock.unix_s()
         self._confirm_binds(now_s)
         if not await self.get_ready():
-            self._planned = (-1, 0.0)
+            self._seen = None
             return 0
         self._absent.forget_ended()
         for kind, seconds in self._start_times.finished(cache.pods, now_s):
             context.metrics.time_to_run.labels(kind).observe(seconds)
-        # 4. Plan in a thread, so that the lease, the probes and running writes go on.
-        unconfirmed = list(self.unconfirmed.values())
-        scale_ups, deployments = self._events.scale_ups(), self._deployments.deployments()
-        bounds = self._deployments.update_bounds()
-        plan = partial(self.planner.plan, unconfirmed, scale_ups, deployments, bounds, now_s)
+        # 2. Plan in a thread, so that the lease, the probes and running writes go on.
+        plan = partial(self.planner.plan, seen, list(self.unconfirmed.values()), now_s)
         thread = asyncio.ensure_future(context.offload(plan))
         try:
             self.decisions = await asyncio.shield(thread)
@@ -251,52 +284,58 @@ class GangController(ABC):
         spent_s = context.clock.monotonic_s() - started_s
         context.metrics.cycle.observe(spent_s)
         result = self.decisions.result
-        # 5. Record the binds before any is sent, so that the next cycle cannot give their chips away.
+        self.wake_at(started_s + result.due_s - now_s)
+        # A cycle can change what the next one decides, as when a claim ends that has barred a job.
+        if self.decisions.is_busy or (result.waiting, result.claims) != (
+            earlier.waiting,
+            earlier.claims,
+        ):
+            self._due_s, self._changed_s = -inf, started_s
+        elif started_s < self._changed_s + RECHECK_S:
+            self.wake_at(self._changed_s + RECHECK_S)
+        # 3. Record the binds before any is sent, so that the next cycle cannot give their chips away.
         self.unconfirmed |= self.decisions.binds
         self._evictor.evicted &= {(e.task.pod.uid, e.is_forced) for e in result.evictions}
         self._start_times.note_evictions(result.evictions, self.decisions.jobs, now_s)
         self._victims.follow(result.evictions)
-        # 6. Mark the faulty pods that their own operator restarts, and unmark those of gangs that
+        # 4. Mark the faulty pods that their own operator restarts, and unmark those of gangs that
         #    have started. Both modes do this alike.
         for task, fault in result.external_faults:
             self.annotate(task.pod, FAULT_ANNOTATION, f"Unhealthy-{fault}")
-        for task in self.decisions.outdated_marks:
+        for task in result.outdated_marks:
             self.annotate(task.pod, FIRST_BIND_ANNOTATION, None)
-        # 7. Publish after the thread has ended, because it changes the affinity cache, and before
+        # 5. Publish after the thread has ended, because it changes the affinity cache, and before
         #    acting, which may wait for binds.
         self._store.invalidate()
         self._faults.update(self.decisions)
         self._publish()
-        # 8. Evict, and bind the pods or offer their nodes to Volcano. Spared pods go first, or an
+        # 6. Evict, and bind the pods or offer their nodes to Volcano. Spared pods go first, or an
         #    eviction that keeps failing would keep them untracked.
         self._track_spared_pods()
         await self.act()
-        # 9. Prepare the nodes of the gangs that still wait, and ask after those without pods
-        #    and those whose victims have succeeded.
-        self._prepare_nodes()
-        for owner, read in self._absent.reads(self.decisions.absent):
-            self.start("read_owner", owner, read)
-        for victim, check in self._victims.checks():
-            self.start("read_owner", victim, check)
-        return spent_s if version != cache.version else 0
-
-    def _prepare_nodes(self) -> None:
+        # 7. Prepare the nodes of the gangs that still wait, and ask after victims that succeeded.
         for name, work in self._costs.writes(self.decisions):
             self.start("deletion_cost", name, work)
-        for key, write in self._puller.writes(self.decisions):
-            self.start("pre_pull", key, write)
         for uid, write in self._moves.writes(self.decisions):
             self.start("move", uid, write)
+        for victim, check in self._victims.checks():
+            self.start("read_owner", victim, check)
+        return spent_s
 
     def _publish(self) -> None:
         if not self._log.is_restored:
             self.start("restore_evictions", "", self._log.restore)
         self._log.close_older(OPEN_S_MAX)
-        problems = (*self._events.problems, *self._costs.problems, *self._deployments.problems)
-        for key in self._store.changes(self.decisions, problems):
+        for key in self._store.changes(self.decisions, self._problems()):
             self.start("config_map", key, partial(self._store.write, key))
         if self._faults.is_outdated:
             self.start("config_map", "faults", self._faults.write)
+
+    def _problems(self) -> Iterator[str]:
+        """Yield the problems that arise outside a cycle."""
+        for source in (self._events, self._costs, self._deployments):
+            yield from source.problems
+        yield from self.context.informers.kueue_problems()
 
     def _confirm_binds(self, now_s: float) -> None:
         cache = self.context.informers.cache

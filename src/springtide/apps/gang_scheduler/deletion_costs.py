@@ -59,9 +59,11 @@ _STORED_POD: Final = TypedResource(PODS, msgspec.json.Decoder(_StoredPod).decode
 
 def outdated_costs(decisions: Decisions) -> list[tuple[Pod, int | None]]:
     """Return the pods whose cost is not the desired one, with that cost."""
-    costs = decisions.deletion_costs
+    costs = decisions.result.deletion_costs
     # A move sets the cost of one of its two pods, which must last until the ReplicaSet has read it.
-    moving = {pod.uid for move in decisions.moves for pod in (move.replica, move.successor) if pod}
+    moving = {
+        pod.uid for move in decisions.result.moves for pod in (move.replica, move.successor) if pod
+    }
     return [
         (pod, costs.get(pod.uid))
         for job in decisions.jobs.values()
@@ -78,9 +80,9 @@ class CostWriter:
     Each of the two causes keeps its first message while it lasts, so that it is logged only once.
     """
 
-    def __init__(self, context: GangContext, invalidate: Callable[[], None]) -> None:
+    def __init__(self, context: GangContext, wake_at: Callable[[float], None]) -> None:
         self._context = context
-        self._invalidate = invalidate
+        self._wake_at = wake_at
         self._forbidden: dict[str, Pod] = {}  # One pod to probe in each namespace.
         self._forbidden_message = ""
         self._probe_s = 0.0
@@ -105,6 +107,9 @@ class CostWriter:
             self._probe_s = now_s + DENIAL_S
             namespaces = {key.partition("/")[0] for key in decisions.jobs}
             yield "probe", partial(self._probe, namespaces)
+        if self._forbidden:
+            self._wake_at(self._probe_s)
+        self._wake_at(min((s for s in self._refused_until_s.values() if s > now_s), default=inf))
         if allowed := [(pod, cost) for pod, cost in costs if not self._is_denied(pod)]:
             yield "write", partial(self._write, allowed)
 
@@ -126,8 +131,8 @@ class CostWriter:
                 self._note_denial(pod, error)
         # A new replica is the last to go until it has its cost, so a few patches must not delay that.
         await asyncio.sleep(INTERVAL_S * min(len(costs) / PATCHES_MAX, 1))
-        # No pod may be waiting, and an idle scheduler would leave the other costs for much later.
-        self._invalidate()
+        # The next cycle writes the remaining costs.
+        self._wake_at(-inf)
 
     async def _patch(self, pod: Pod, cost: int | None) -> None:
         """Read the pod first, so that a cost that a user has just set survives."""
@@ -154,6 +159,7 @@ class CostWriter:
         for namespace, pod in list(self._forbidden.items()):
             if namespace not in used_namespaces or await self._has_permission(pod):
                 del self._forbidden[namespace]
+                self._wake_at(-inf)
 
     async def _has_permission(self, pod: Pod) -> bool:
         """Try both verbs without a change. The pod may be gone: authorization comes first."""

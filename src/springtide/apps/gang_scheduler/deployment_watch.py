@@ -1,6 +1,6 @@
 """Watches the Deployments for the bounds of their updates and, if replicas are moved, their HPAs.
 
-Unlike with the informers, a failure stops no scheduling, and a change starts no cycle.
+Unlike with the informers, a failure stops no scheduling.
 """
 
 import asyncio
@@ -73,9 +73,9 @@ class DeploymentWatch:
     def problems(self) -> list[str]:
         effect = f"{_NO_BOUNDS} {_NO_MOVES}" if self._moves_replicas else _NO_BOUNDS
         return [
-            f"{text} The scheduler needs list and watch on {status.name}: {status.error}"
+            f"{text} {status.failure}"
             for status, text in ((self._status, effect), (self._autoscaler_status, _NO_MOVES))
-            if status.error
+            if status.failure
         ]
 
     def _read(self, data: msgspec.Raw) -> _Record:

@@ -48,5 +48,5 @@ class Enqueuer:
         async with self._controller.requests:
             obj = await read_owner(context, group.namespace, owner)
         names = scheduler_names(obj) if obj else set()
-        self._is_ours[group.uid] = context.settings.scheduler_name in names
+        self._is_ours[group.uid] = context.scheduler_name in names
         self._controller.invalidate()

@@ -54,10 +54,10 @@ class EvictionLog:
 
     async def restore(self) -> None:
         """Add the list of the previous leader, unless it is damaged. Raises `ClusterError`."""
-        context, settings = self._context, self._context.settings
-        name = config_map_name(settings.scheduler_name, STATUS_KEY)
+        context = self._context
+        name = config_map_name(context.scheduler_name, STATUS_KEY)
         try:
-            status = await context.cluster.read(CONFIG_MAP, name, namespace=settings.namespace)
+            status = await context.cluster.read(CONFIG_MAP, name, namespace=context.namespace)
             self._entries += decode_recent(status.data.get(RECENT_KEY, ""))
         except NotFoundError:
             pass

@@ -35,9 +35,9 @@ class MoveWriter:
 
     def writes(self, decisions: Decisions) -> Iterator[tuple[str, Callable[[], Awaitable[None]]]]:
         """Yield the writes that are due, each with the uid of its pod."""
-        for new in decisions.new_moves:
+        for new in decisions.result.new_moves:
             yield new.replica.uid, partial(self._create, decisions.jobs[new.gang_key], new)
-        for move in decisions.moves:
+        for move in decisions.result.moves:
             if move.step not in _WAITS:
                 yield move.successor.uid, partial(self._advance, move)
 

@@ -3,48 +3,41 @@
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from math import inf
-from typing import Final
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
-from springtide.apps.gang_scheduler.context import GangContext, GangSettings
+from springtide.apps.gang_scheduler.context import GangContext
 from springtide.apps.gang_scheduler.job_tracking import RecountWait
 from springtide.apps.gang_scheduler.pod_group_wait import PodGroupWait
 from springtide.base.annotations import UNTRACKED_LABEL
 from springtide.edge.cluster.kinds import VOLCANO_POD_GROUPS
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
+from springtide.engine.gang_scheduler.cycle import Purpose
 from springtide.engine.gang_scheduler.faults import is_restarted_in_place
-from springtide.engine.gang_scheduler.likely_nodes import Pull
-from springtide.engine.gang_scheduler.lookahead import Lookahead
-from springtide.engine.gang_scheduler.moves import Mover
 from springtide.engine.gang_scheduler.partial_gangs import (
     FIRST_BIND_ANNOTATION,
-    PartialGangs,
     first_bind_marks,
 )
-from springtide.engine.gang_scheduler.queues import QueueAccount
+from springtide.engine.gang_scheduler.result import CycleResult
 from springtide.engine.gang_scheduler.return_hold import absent_jobs
-from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.scheduler.scoring.image_locality import has_all_images
 from springtide.model.columns import Bool
 from springtide.model.gang import GangApi
 from springtide.model.gang_job import (
     Assignment,
-    CycleResult,
+    EvictionReason,
     GangInput,
     Job,
-    Task,
     Waiting,
     WaitReason,
     after_eviction,
 )
-from springtide.model.move import DeploymentState, Move, NewMove
+from springtide.model.move import DeploymentState, MoveStep
 from springtide.model.npu import NpuNode
 from springtide.model.pod import Pod
 from springtide.model.update import UpdateBounds
-from springtide.policies.gang.registry import policy_for
+from springtide.policies.gang.registry import build_scheduler
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_policies.backed_jobs import behind_volcano
 from springtide.state.gang_policies.contested_nodes import find_contests
@@ -69,87 +62,89 @@ class PlannedBind(msgspec.Struct, frozen=True):
     has_images: bool = False
 
 
-class Decisions(msgspec.Struct, frozen=True, kw_only=True):
-    """The outcome of a cycle. `reserved` has the future nodes of preempting pods, by uid.
+class Observations(NamedTuple):
+    """What a cycle reads besides the clock: a `version` of the cache, and fields of `GangInput`."""
 
-    `absent` has the reasons of the evicted jobs that have no pods. `untracked` are the pods that
-    their Job does not count, and that are not being deleted.
+    version: int
+    unreadable_pods: Mapping[str, str]
+    scale_ups: Mapping[str, float | None]
+    deployments: Mapping[str, DeploymentState] | None
+    update_bounds: Mapping[str, UpdateBounds]
+
+
+class Decisions(msgspec.Struct, frozen=True, kw_only=True):
+    """A cycle's `result`, with what it takes to carry that out.
+
+    `reserved` has the future nodes of preempting pods, by uid. `absent` has the reasons of the
+    evicted jobs that have no pods. `untracked` are the pods that their Job does not count, and
+    that are not being deleted. While the scheduler `is_busy`, a cycle must run every second.
     """
 
     jobs: Mapping[str, Job] = {}
-    result: CycleResult = CycleResult()
+    result: CycleResult = msgspec.field(default_factory=CycleResult)
     binds: Mapping[str, PlannedBind] = {}
     reserved: Mapping[str, str] = {}
-    accounts: Sequence[QueueAccount] = ()
     problems: tuple[str, ...] = ()
-    is_idle: bool = False
-    outdated_marks: Sequence[Task] = ()
+    is_busy: bool = False
     npu_nodes: Mapping[str, NpuNode] = {}
-    deletion_costs: Mapping[str, int] = {}
-    pulls: Sequence[Pull] = ()
-    refused_pulls: Mapping[str, str] = {}
     absent: Mapping[str, Waiting] = {}
     untracked: Sequence[Pod] = ()
-    moves: Sequence[Move] = ()
-    new_moves: Sequence[NewMove] = ()
 
 
 class GangPlanner:
-    """Keeps the engine's state for one term as the leader. `prepare` adjusts each pending job."""
+    """Keeps the engine's state for one term as the leader.
 
-    def __init__(self, context: GangContext, prepare: Callable[[Job, ClusterState], Job]) -> None:
+    `prepare` adjusts each pending job, and `may_evict` becomes that of `GangInput`.
+    """
+
+    def __init__(
+        self,
+        context: GangContext,
+        prepare: Callable[[Job, ClusterState], Job],
+        may_evict: Callable[[Job], Sequence[EvictionReason]],
+    ) -> None:
         self._context = context
         self._prepare = prepare
+        self._may_evict = may_evict
         self._inputs = GangInputBuilder()
         self._owners = VictimOwners(context.informers.eviction_terms.get)
-        self._unconfirmed: Sequence[PlannedBind] = ()
-        self._partial_gangs = PartialGangs()
         self._recount_wait = RecountWait()
         self._is_first = True
         self._contests: list[str] = []
         self._contests_s = -inf
-        settings = context.settings
-        context.informers.cache.schedule_as(settings.scheduler_name)
-        self.pod_group_wait = PodGroupWait(settings.config.pod_group_s)
-        self.fair_share = FairShare(preempts=settings.preempts, reclaims=settings.reclaims)
-        self.lookahead = Lookahead()
-        self._mover = Mover(self.fair_share)
-        actions = (self._partial_gangs, self.fair_share, self._mover, self.lookahead)
-        self.scheduler = GangScheduler(policy_for, (self._hold_unconfirmed, *actions))
+        context.informers.cache.schedule_as(context.scheduler_name)
+        self.pod_group_wait = PodGroupWait(context.config.pod_group_s)
+        self.scheduler = build_scheduler(Purpose.LIVE)
 
     def plan(
-        self,
-        unconfirmed: Sequence[PlannedBind],
-        scale_ups: Mapping[str, float | None],
-        deployments: Mapping[str, DeploymentState] | None,
-        update_bounds: Mapping[str, UpdateBounds],
-        now_s: float,
+        self, seen: Observations, unconfirmed: Sequence[PlannedBind], now_s: float
     ) -> Decisions:
         """Run a cycle. `unconfirmed` binds keep their chips, although their pods look pending."""
-        cache, settings = self._context.informers.cache, self._context.settings
-        self._unconfirmed = unconfirmed
-        untracked = [pod for pod in cache.pods.values() if _is_untracked(pod, settings)]
+        context, cache = self._context, self._context.informers.cache
+        untracked = [pod for pod in cache.pods.values() if _is_untracked(pod, context)]
         with cache.open(clock=self._context.clock, groups=()) as state:
             decoded = self._input()
             gang_input = self._inputs.build(
-                decoded, state, config=settings.config, scheduler_name=settings.scheduler_name
+                decoded, state, config=context.config, scheduler_name=context.scheduler_name
             )
             if not self._context.informers.gang_scheduler:
                 gang_input = behind_volcano(gang_input, decoded)
             jobs = {
                 job.key: self._adjust(job, state) if job.pending else job for job in gang_input.jobs
             }
-            held = self._recount_wait.waiting(untracked, jobs.values(), now_s)
+            deferred = self._recount_wait.waiting(untracked, jobs.values(), now_s)
             if self._context.informers.is_served(VOLCANO_POD_GROUPS):
-                held |= self.pod_group_wait.waiting(list(jobs.values()), now_s)
-            planned = jobs | {key: replace(jobs[key], pending=()) for key in held}
+                deferred |= self.pod_group_wait.waiting(list(jobs.values()), now_s)
+            planned = jobs | {key: replace(jobs[key], pending=()) for key in deferred}
             gang_input = replace(
                 gang_input,
                 jobs=tuple(planned.values()),
-                scale_ups=scale_ups,
+                scale_ups=seen.scale_ups,
                 ends_job=self._owners.ends_job,
-                deployments=deployments,
-                update_bounds=update_bounds,
+                deployments=seen.deployments,
+                update_bounds=seen.update_bounds,
+                assumed=[bind.assignment for bind in unconfirmed],
+                may_evict=self._may_evict,
             )
             # Behind Volcano, the nominations are Volcano's.
             if self._is_first and self._context.informers.gang_scheduler:
@@ -160,7 +155,7 @@ class GangPlanner:
             )
             # It reads every pod, so it waits for a cycle that delays no bind.
             if now_s >= self._contests_s + _CONTESTS_S and not result.assignments:
-                contests = find_contests(cache.pods.values(), state, settings.scheduler_name)
+                contests = find_contests(cache.pods.values(), state, context.scheduler_name)
                 self._contests = [f"{item.message} {item.remedy}" for item in contests]
                 self._contests_s = now_s
             has_images = {
@@ -168,13 +163,13 @@ class GangPlanner:
                 for images in {item.task.pod.preferences.images for item in result.assignments}
             }
         waiting = {key: self._with_preemptor(jobs[key], w) for key, w in result.waiting.items()}
-        result = replace(result, waiting=waiting | held)
-        plans = self.fair_share.reservations.plans.values()
+        result.waiting = waiting | deferred
         placed = defaultdict(list)
         for assignment in result.assignments:
             placed[assignment.job].append(assignment)
-        absent = dict(absent_jobs(self.scheduler.history.evicted.homes, jobs, settings.config))
-        is_busy = result.assignments or result.waiting or result.evictions or self.is_recovering
+        absent = dict(absent_jobs(self.scheduler.history.evicted.homes, jobs, context.config))
+        is_moving = result.new_moves or any(move.step is not MoveStep.LOAD for move in result.moves)
+        is_writing = result.assignments or result.evictions or unconfirmed or untracked
         return Decisions(
             jobs=jobs,
             result=result,
@@ -183,26 +178,16 @@ class GangPlanner:
                 for key, assignments in placed.items()
                 for bind in self._binds(gang_input, jobs[key], assignments, has_images)
             },
-            reserved={a.task.pod.uid: a.node for plan in plans for a in plan},
-            accounts=self.fair_share.shares.accounts[1:],
+            reserved={a.task.pod.uid: a.node for a in result.reserved},
             problems=(
                 *self._contests,
-                *self._mover.problems(now_s),
-                *self._context.informers.kueue_problems(),
+                *result.problems,
                 *(f"{e.object}: {e.field}: {e.message}" for e in gang_input.problems),
             ),
-            is_idle=not (is_busy or unconfirmed or absent or untracked)
-            and self._partial_gangs.is_idle
-            and self._mover.is_idle,
-            outdated_marks=self._partial_gangs.outdated,
+            is_busy=bool(is_writing or is_moving or deferred),
             npu_nodes=gang_input.npu_nodes,
-            deletion_costs=self.lookahead.deletion_costs,
-            pulls=self.lookahead.pulls,
-            refused_pulls=self.lookahead.refused,
             absent=absent,
             untracked=untracked,
-            moves=self._mover.moves,
-            new_moves=self._mover.new,
         )
 
     @property
@@ -235,13 +220,6 @@ class GangPlanner:
             return waiting
         return after_eviction(waiting, record.cause)
 
-    def _hold_unconfirmed(self, session: Session) -> None:
-        for bind in self._unconfirmed:
-            assignment = bind.assignment
-            row = session.ledger.rows.get(assignment.node)
-            if row is not None and session.row_of(assignment.task) is None:
-                session.hold(replace(assignment, holding=replace(assignment.holding, row=row)))
-
     def _binds(
         self,
         gang_input: GangInput,
@@ -266,10 +244,10 @@ class GangPlanner:
             yield PlannedBind(assignment, annotations, bool(is_warm))
 
 
-def _is_untracked(pod: Pod, settings: GangSettings) -> bool:
+def _is_untracked(pod: Pod, context: GangContext) -> bool:
     if UNTRACKED_LABEL not in pod.labels or pod.is_terminating:
         return False
-    return pod.spec.scheduler_name == settings.scheduler_name
+    return pod.spec.scheduler_name == context.scheduler_name
 
 
 def _with_cluster_jobs(pods: tuple[Pod, ...], owners: VictimOwners) -> tuple[Pod, ...]:

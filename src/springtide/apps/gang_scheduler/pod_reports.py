@@ -56,6 +56,8 @@ class PodReports:
                 reported, since_s = waiting, now_s
                 message = f"{waiting.reason}: {waiting.message}"
                 self._controller.record(decisions.jobs[key], "FailedScheduling", message)
+            elif reported != waiting:
+                self._controller.wake_at(since_s + MESSAGE_REFRESH_S)
             self.reported[key] = reported, since_s
 
     def _is_brief(self, job: Job) -> bool:

@@ -36,6 +36,8 @@ class PrePuller:
         self._context = context
         self._limiter = limiter
         self._record = record
+        self._pods: list[Pod] = []  # The pods that pull, as of this version of the cache.
+        self._version = -1
         self._unseen_s: dict[str, float] = {}
         self._unlisted_until_s: dict[str, float] = {}
         self._ended: set[str] = set()
@@ -44,8 +46,11 @@ class PrePuller:
     def writes(self, decisions: Decisions) -> Iterator[tuple[str, Callable[[], Awaitable[None]]]]:
         """Yield the deletions and creations that are due, each with a key."""
         context, now_s = self._context, self._context.wall_clock.unix_s()
-        name, limit = context.settings.scheduler_name, context.settings.config.pre_pulls_max
-        pods = [pod for pod in context.informers.cache.pods.values() if is_pull_pod(pod, name)]
+        name, limit = context.scheduler_name, context.config.pre_pulls_max
+        if (cache := context.informers.cache).version != self._version:
+            self._version = cache.version
+            self._pods = [pod for pod in cache.pods.values() if is_pull_pod(pod, name)]
+        pods = self._pods
         nodes = {pod.node_name for pod in pods}
         self._ended &= {pod.uid for pod in pods}
         self._unseen_s = {
@@ -70,7 +75,9 @@ class PrePuller:
         self._unlisted_until_s = {
             node: until_s for node, until_s in self._unlisted_until_s.items() if now_s < until_s
         }
-        wanted = (item for item in decisions.pulls if item.node not in self._unlisted_until_s)
+        wanted = (
+            item for item in decisions.result.pulls if item.node not in self._unlisted_until_s
+        )
         for item in self._limiter.start(wanted, {*nodes, *self._unseen_s}, limit, now_s):
             self._unseen_s[item.node] = now_s
             yield item.node, partial(self._create, decisions.jobs[item.job], item)
@@ -78,7 +85,7 @@ class PrePuller:
         self._told_s = {
             key: at_s for key, at_s in self._told_s.items() if now_s < at_s + _TELL_AGAIN_S
         }
-        for key, message in decisions.refused_pulls.items():
+        for key, message in decisions.result.refused_pulls.items():
             if key not in self._told_s:
                 self._told_s[key] = now_s
                 self._record(decisions.jobs[key], "PrePullSkipped", message, is_warning=False)
@@ -87,7 +94,7 @@ class PrePuller:
         images = pod.preferences.images
         self._limiter.adopt(pod.node_name, images, now_s)
         self._context.metrics.pre_pulls.labels("failed" if error else "pulled").inc()
-        for item in decisions.pulls if error else ():
+        for item in decisions.result.pulls if error else ():
             if item.node == pod.node_name and set(item.task.pod.preferences.images) == set(images):
                 self._record(decisions.jobs[item.job], "FailedPrePull", f"{item.node}: {error}")
                 break
@@ -102,7 +109,7 @@ class PrePuller:
         try:
             source = await context.cluster.read(_RAW_POD, pod.name, namespace=pod.namespace)
             if source["metadata"]["uid"] == pod.uid and context.is_leader():
-                body = pull_pod(source, item.node, context.settings.scheduler_name)
+                body = pull_pod(source, item.node, context.scheduler_name)
                 await context.cluster.create_pod(pod.namespace, body)
         except ClusterError as error:
             context.metrics.pre_pulls.labels("failed").inc()

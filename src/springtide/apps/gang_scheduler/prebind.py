@@ -77,7 +77,7 @@ class PreBind:
         is_current: Callable[[], bool],
     ) -> None:
         self._cache = context.informers.cache
-        self._timeout_s = context.settings.config.bind_timeout_s
+        self._timeout_s = context.config.bind_timeout_s
         self._writer = ClaimWriter(context)
         self._requests = requests
         self._assignments = assignments

@@ -30,6 +30,7 @@ class ScaleUpEvents:
         self._context = context
         self._events: dict[str, InputEvent] = {}
         self._statuses = {source: WatchStatus(EVENTS.name) for source in AUTOSCALERS}
+        self._scale_ups: dict[str, float | None] | None = None
         self._answered = asyncio.Event()
 
     async def start(self, group: asyncio.TaskGroup) -> None:
@@ -45,20 +46,18 @@ class ScaleUpEvents:
 
     def scale_ups(self) -> dict[str, float | None]:
         """Return `GangInput.scale_ups`."""
-        pods = self._context.informers.cache.unbound.values() if self._events else ()
-        uids = {pod.uid for pod in pods}
-        return read_scale_ups(event for event in self._events.values() if event.uid in uids)
+        if self._scale_ups is None:
+            self._scale_ups = read_scale_ups(self._events.values())
+        return self._scale_ups
 
     @property
     def problems(self) -> list[str]:
-        errors = [status.error for status in self._statuses.values() if status.error]
-        return [
-            "Events cannot be watched, so a job may evict while its new node starts. "
-            f"The scheduler needs list and watch on events: {error}"
-            for error in errors[:1]
-        ]
+        failures = [status.failure for status in self._statuses.values() if status.failure]
+        effect = "Events cannot be watched, so a job may evict while its new node starts."
+        return [f"{effect} {failure}" for failure in failures[:1]]
 
     async def _receive(self, status: WatchStatus, event: InformerEvent[Any]) -> None:
+        self._scale_ups = None
         if isinstance(event, Deleted):
             self._events.pop(event.key, None)
         elif not isinstance(event, Added | Updated):

@@ -16,7 +16,7 @@ from springtide.apps.gang_scheduler.backed_pods import BackedPods
 from springtide.apps.gang_scheduler.claim_requests import ClaimRequests
 from springtide.apps.gang_scheduler.claim_writer import PreBindError
 from springtide.apps.gang_scheduler.context import GangContext, ref_of
-from springtide.apps.gang_scheduler.controller import PERIOD_S, RETRY_S, GangController
+from springtide.apps.gang_scheduler.controller import RETRY_S, GangController
 from springtide.apps.gang_scheduler.enqueuer import Enqueuer
 from springtide.apps.gang_scheduler.planner import PlannedBind
 from springtide.apps.gang_scheduler.pod_reports import PodReports
@@ -30,8 +30,9 @@ from springtide.edge.cluster import (
 )
 from springtide.edge.cluster.kinds import VOLCANO_QUEUES
 from springtide.engine.gang_scheduler.allocate import missing_pods
+from springtide.engine.gang_scheduler.clock import PERIOD_S
 from springtide.model.gang import PodGroup
-from springtide.model.gang_job import DEFAULT_QUEUE, NODE_SHORTAGES, Job
+from springtide.model.gang_job import DEFAULT_QUEUE, NODE_SHORTAGES, EvictionReason, Job
 from springtide.model.pod import Pod
 from springtide.model.queue import ROOT_QUEUE
 from springtide.state.cluster_state import ClusterState
@@ -61,11 +62,6 @@ class StandaloneController(GangController):
         self._preparing: dict[str, asyncio.Future[bool]] = {}
         self._avoided: dict[tuple[str, str], tuple[str, float]] = {}
         self._denied: set[str] = set()
-        # Evicting for a pod that admission denies would start nothing, again and again.
-        evicts_for = self.planner.fair_share.evicts_for
-        self.planner.fair_share.evicts_for = lambda job: (
-            () if self._is_denied(job) else evicts_for(job)
-        )
         self._reports = PodReports(self, self._status_requests)
         self._group_statuses: dict[str, conditions.Status] = {}
 
@@ -79,11 +75,22 @@ class StandaloneController(GangController):
         excluded += self._backed.exclusions(job)
         return replace(job, excluded=(*job.excluded, *excluded)) if excluded else job
 
+    def may_evict(self, job: Job, /) -> Sequence[EvictionReason]:
+        """Return no kind for a pod that admission denies: it would evict again and again."""
+        if any(task.pod.uid in self._denied for task in job.pending):
+            return ()
+        return EvictionReason.RECLAIM, EvictionReason.PREEMPT
+
     async def get_ready(self) -> bool:
         """Delete the implicit claims that were left behind, and check that others can be created."""
         for pod in self._abandoned.find_implicit():
             self.start("release", pod.uid, partial(self._release, pod))
         await self._backed.check_permissions()
+        self.wake_at(self._backed.retry_s)
+        now_s = self.context.clock.monotonic_s()
+        self._avoided = {key: entry for key, entry in self._avoided.items() if entry[1] > now_s}
+        for _, until_s in self._avoided.values():
+            self.wake_at(until_s)
         return not self._abandoned.delays_cycle
 
     async def act(self) -> None:
@@ -110,7 +117,7 @@ class StandaloneController(GangController):
         for pod in unserved_claims.find_untold(self.context):
             self.start("pod_status", pod.uid, partial(self._tell_unserved, pod))
         self._report_groups()
-        if self.context.settings.enqueues:
+        if self.context.config.enqueues:
             self._create_queues()
         with suppress(TimeoutError):
             async with asyncio.timeout(PERIOD_S):
@@ -207,9 +214,6 @@ class StandaloneController(GangController):
     def _avoid(self, job: Job, node: str, reason: str) -> None:
         self._avoided[job.key, node] = reason, self.context.clock.monotonic_s() + AVOID_S
 
-    def _is_denied(self, job: Job) -> bool:
-        return any(task.pod.uid in self._denied for task in job.pending)
-
     def _on_denied(self, job: Job, bind: PlannedBind, reason: str) -> None:
         """Leave the node to other jobs after the second denial, unless a gang waits for the pod."""
         uid = bind.assignment.task.pod.uid
@@ -219,13 +223,13 @@ class StandaloneController(GangController):
         self._denied.add(uid)
 
     def _release_abandoned(self) -> None:
-        now_s, jobs = self.context.clock.monotonic_s(), self.decisions.jobs
-        self._avoided = {key: entry for key, entry in self._avoided.items() if entry[1] > now_s}
+        jobs = self.decisions.jobs
         if self._denied:
             self._denied &= {task.pod.uid for job in jobs.values() for task in job.pending}
         waiting = (task.pod for key in self.decisions.result.waiting for task in jobs[key].pending)
         for pod in self._abandoned.find(waiting):
             self.start("release", pod.uid, partial(self._release, pod))
+        self.wake_at(self._abandoned.overdue_s)
         for key, why in self.decisions.result.waiting.items():
             if why.reason in NODE_SHORTAGES:
                 for claim_key in self._abandoned.find_unreserved(jobs[key]):
@@ -279,7 +283,7 @@ class StandaloneController(GangController):
     def _report_groups(self) -> None:
         desired: dict[str, tuple[PodGroup, conditions.Status]] = {}
         rejected = set()
-        for group, problem in self._enqueuer.decide() if self.context.settings.enqueues else ():
+        for group, problem in self._enqueuer.decide() if self.context.config.enqueues else ():
             desired[group.uid] = group, conditions.enqueue_status(problem)
             if problem:
                 rejected.add(group.uid)

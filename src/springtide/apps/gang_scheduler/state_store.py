@@ -3,7 +3,7 @@
 import asyncio
 import math
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from itertools import islice
 from typing import Final
@@ -35,6 +35,8 @@ from springtide.wire.gang_state import (
 )
 
 INTERVAL_S: Final = 2.0
+_REFRESH_S: Final = 15.0
+"""Without a cycle, the ages in the metrics and the watches' problems are renewed this often."""
 HEARTBEAT_S: Final = 60.0
 MESSAGE_CHARS_MAX: Final = 1000
 _PROBLEMS_MAX: Final = 50
@@ -57,12 +59,12 @@ class StateStore:
 
     async def restore_cache(self) -> None:
         """Load the cache of the previous leader. A failure costs only the preference."""
-        context, settings = self._context, self._context.settings
-        if not settings.persists_cache:
+        context = self._context
+        if not context.config.persists_cache:
             return
-        name = config_map_name(settings.scheduler_name, CACHE_KEY)
+        name = config_map_name(context.scheduler_name, CACHE_KEY)
         try:
-            config_map = await context.cluster.read(CONFIG_MAP, name, namespace=settings.namespace)
+            config_map = await context.cluster.read(CONFIG_MAP, name, namespace=context.namespace)
             text = config_map.data.get(CACHE_KEY, "")
             restore_entries(self._history, msgspec.json.decode(text, type=list[CacheEntry]))
         except NotFoundError:
@@ -74,10 +76,10 @@ class StateStore:
         """Note that a cycle has run."""
         self._is_current = False
 
-    def changes(self, decisions: Decisions, problems: Sequence[str]) -> list[str]:
+    def changes(self, decisions: Decisions, problems: Iterable[str]) -> list[str]:
         """Return the keys to write. Must not be called during a cycle."""
         context, now_s = self._context, self._context.clock.monotonic_s()
-        if not self._is_current and now_s >= self._built_s + INTERVAL_S:
+        if now_s >= self._built_s + (_REFRESH_S if self._is_current else INTERVAL_S):
             self._is_current, self._built_s = True, now_s
             status = self._build_status(
                 replace(decisions, problems=(*problems, *decisions.problems))
@@ -134,16 +136,16 @@ class StateStore:
             if waiting.reason is WaitReason.RETURN_WAIT
         }
         entries = list(stored_entries(self._history, waits))
-        name, now_s = context.settings.scheduler_name, context.wall_clock.unix_s()
+        name, now_s = context.scheduler_name, context.wall_clock.unix_s()
         is_behind_volcano = not context.informers.gang_scheduler
         published = encode_published(entries, name, now_s, is_behind_volcano=is_behind_volcano)
         self._set_status(EVICTED_KEY, published)
-        if context.settings.persists_cache:
+        if context.config.persists_cache:
             self._desired[CACHE_KEY] = {CACHE_KEY: encode_cache(entries)}
 
     async def _write(self, key: str, data: dict[str, str]) -> None:
-        cluster, namespace = self._context.cluster, self._context.settings.namespace
-        name = config_map_name(self._context.settings.scheduler_name, key)
+        cluster, namespace = self._context.cluster, self._context.namespace
+        name = config_map_name(self._context.scheduler_name, key)
         target = ObjectRef(resource=CONFIG_MAPS, namespace=namespace, name=name)
         try:
             await cluster.patch_data(target, data)
@@ -167,7 +169,7 @@ class StateStore:
                     fair_share=round(account.fair_share[resource], 2),
                     limit=account.limit.get(resource),
                 )
-                for account in decisions.accounts
+                for account in decisions.result.accounts
                 for resource, demand in sorted(account.demand.items())
                 if demand
             ),
@@ -177,7 +179,7 @@ class StateStore:
             misses=dict(metrics.misses),
             hit_rate=metrics.hit_rate,
             evictions=dict(metrics.evictions),
-            moves=tuple(map(_move_status, decisions.moves[:_PROBLEMS_MAX])),
+            moves=tuple(map(_move_status, decisions.result.moves[:_PROBLEMS_MAX])),
             problems=tuple(problem[:MESSAGE_CHARS_MAX] for problem in problems),
         )
 

@@ -25,7 +25,7 @@ def find_untold(context: GangContext) -> Iterator[Pod]:
     if context.informers.is_served(RESOURCE_CLAIMS):
         return
     for pod in context.informers.cache.unbound.values():
-        is_ours = pod.spec.scheduler_name == context.settings.scheduler_name
+        is_ours = pod.spec.scheduler_name == context.scheduler_name
         if is_ours and pod.spec.device_claims and pod.scheduled_message != _MESSAGE:
             yield pod
 

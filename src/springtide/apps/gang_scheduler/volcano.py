@@ -24,10 +24,9 @@ from springtide.apps.gang_scheduler.pod_group_wait import PROBE_S
 from springtide.edge.cluster import ClusterError, MetadataPatch
 from springtide.engine.devices.rejections import NEEDS_HAMI
 from springtide.engine.gang_scheduler.backfill import is_backfilled_with_claims
-from springtide.engine.gang_scheduler.fair_share import SHORTAGES
 from springtide.engine.placement.demand import NPU_RESOURCE, accelerator_request
 from springtide.model.accelerators import accelerator_family
-from springtide.model.gang_job import Eviction, EvictionReason, Job, Task, WaitReason
+from springtide.model.gang_job import SHORTAGES, Eviction, EvictionReason, Job, Task, WaitReason
 from springtide.model.npu import CHIP_RESOURCES
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
@@ -83,7 +82,6 @@ class VolcanoController(GangController):
 
     def __init__(self, context: GangContext) -> None:
         super().__init__(context)
-        self.planner.fair_share.evicts_for = self._evicts_for
         self.planner.pod_group_wait.is_served = True
         self.problem = ""
         self._offers: dict[str, _Offer] = {}
@@ -101,11 +99,16 @@ class VolcanoController(GangController):
             # Volcano has a plugin for some of HAMi's devices, so the job is left to it.
             job = replace(job, is_npu=False, error=job.error or NEEDS_HAMI.text)
         offer = self._offers.get(job.key)
-        if not (job.resource or self._evicts_for(job)) or (offer and offer.is_dormant):
+        if not (job.resource or self.may_evict(job)) or (offer and offer.is_dormant):
             return replace(job, pending=())
         if offer and offer.excluded:
             return replace(job, excluded=(*job.excluded, (offer.excluded, "rejected by Volcano")))
         return job
+
+    def may_evict(self, job: Job, /) -> Sequence[EvictionReason]:
+        """Return the kinds of eviction for which Volcano has asked on behalf of a job."""
+        offer = self._offers.get(job.key)
+        return offer.evictions if offer else ()
 
     async def act(self) -> None:
         """Renew the offers, and evict for faults and for confirmed preemptions."""
@@ -327,14 +330,12 @@ class VolcanoController(GangController):
         bind = self.unconfirmed.get(uid)
         return bind.assignment.node if bind else self.decisions.reserved.get(uid, "")
 
-    def _evicts_for(self, job: Job) -> Sequence[EvictionReason]:
-        offer = self._offers.get(job.key)
-        return offer.evictions if offer else ()
-
     def _expire(self, job: Job, offer: _Offer, now_s: float) -> None:
         uids = {task.pod.uid for task in job.tasks} & self.unconfirmed.keys()
-        if now_s >= offer.excluded_s + EXCLUSION_S:
-            offer.excluded = frozenset()
+        if offer.excluded:
+            self.wake_at(offer.excluded_s + EXCLUSION_S)
+            if now_s >= offer.excluded_s + EXCLUSION_S:
+                offer.excluded = frozenset()
         offer.accepted &= uids
         offer.missed &= uids
         is_binding = offer.accepted and now_s < offer.accepted_s + BIND_S

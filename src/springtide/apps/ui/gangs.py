@@ -14,6 +14,7 @@ from springtide.apps.gang.report import GangPlanReport
 from springtide.apps.ui.under_way_evictions import awaited_home
 from springtide.engine.placement.demand import NPU_RESOURCE, accelerator_request
 from springtide.model.gang import PodGroup
+from springtide.model.gang_config import GangConfig
 from springtide.model.gang_job import NO_RANK, GangInput, Job, Task, split_eviction
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState, build_cluster_state
@@ -94,7 +95,7 @@ class GangTracker:
     def observe(self, decoded: DecodedInput, state: ClusterState) -> None:
         """Record the nodes of the ranks, reading only the jobs that changed."""
         evicted = _evicted_entries(decoded)
-        jobs = _gangs(self._inputs.build(_gang_pods(decoded), state))
+        jobs = _gangs(self._inputs.build(_gang_pods(decoded), state, config=GangConfig()))
         self.has_gangs = bool(jobs or evicted or _recent_evictions(decoded).entries)
         with self._lock:
             for job in jobs:

@@ -108,7 +108,7 @@ def plan(ctx: click.Context, /, *, allow_incomplete: bool, **options: Any) -> No
     show_default=True,
     help="Time to pull a workload's images if no node lists their size, at most 24h.",
 )
-@click.option(
+@live_commands.setting_option(
     "--pull-bandwidth",
     metavar="QUANTITY",
     help="Bytes that a node pulls per second. Default: pull-bandwidth of the input, or 50M.",

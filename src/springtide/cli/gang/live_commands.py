@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Any, Final
 
 import click
+from click.core import ParameterSource
 
 from springtide.cli.help_format import SectionedCommand
 from springtide.cli.options import connection_options, output_option, request_timeout_option
@@ -44,25 +45,40 @@ def _identity(name: str = "springtide-gang", namespace: str = "kube-system") -> 
     return decorate
 
 
+def setting_option(flag: str, **attributes: Any) -> _Command:
+    """Return an option that overrides the setting of the same name, but only if it is passed.
+
+    The command gets all such values as text, by key, in its argument `settings`.
+    """
+
+    def collect(ctx: click.Context, param: click.Parameter, value: object) -> None:
+        settings = ctx.params.setdefault("settings", {})
+        if ctx.get_parameter_source(param.name) is not ParameterSource.DEFAULT:
+            text = str(value).lower() if isinstance(value, bool) else str(value)
+            settings[flag.removeprefix("--")] = text
+
+    return click.option(flag, expose_value=False, callback=collect, **attributes)
+
+
 _config: Final = click.option(
-    "--config", metavar="FILE", help="A volcano-scheduler.conf; only its init-params are read."
+    "--config",
+    metavar="PATH",
+    help="A volcano-scheduler.conf, or the folder of a mounted ConfigMap. Flags override it.",
 )
-_persist_cache: Final = click.option(
+_persist_cache: Final = setting_option(
     "--persist-cache",
     is_flag=True,
     default=True,
     help="Keep previous nodes in a ConfigMap across restarts.",
 )
-
-pre_pull_option: Final = click.option(
+pre_pull_option: Final = setting_option(
     "--pre-pull-limit",
-    type=click.IntRange(0, 1000),
-    default=0,
+    default="0",
     show_default=True,
     metavar="NODES",
-    help="Pull the images of waiting gangs in advance, on at most so many nodes at a time.",
+    help="Pull the images of waiting gangs in advance, on up to so many nodes at a time, at most 1000.",
 )
-move_option: Final = click.option(
+move_option: Final = setting_option(
     "--move-replicas",
     is_flag=True,
     help="Move replicas of Deployments, successor first, so that a waiting gang starts.",
@@ -75,16 +91,16 @@ move_option: Final = click.option(
 @_persist_cache
 @pre_pull_option
 @move_option
-@click.option(
+@setting_option(
     "--preempt",
     is_flag=True,
     default=True,
     help="Evict jobs of lower priority in the same queue.",
 )
-@click.option(
+@setting_option(
     "--reclaim", is_flag=True, default=True, help="Evict jobs of queues above their fair share."
 )
-@click.option(
+@setting_option(
     "--enqueue",
     is_flag=True,
     help="Admit this scheduler's Volcano PodGroups and create the default Queue. Volcano Jobs need this if Volcano's scheduler is not running.",

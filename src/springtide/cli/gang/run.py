@@ -10,7 +10,7 @@ from springtide.cli.output.formats import DisplayFlags, print_report
 from springtide.cli.output.progress import open_reporter
 from springtide.cli.output.warning import print_problems, warn
 from springtide.edge.files import write
-from springtide.wire.ascend.values import parse_bandwidth
+from springtide.state.gang_policies.gang_settings import read_settings, reject_invalid_settings
 
 
 class GangPlanFlags(Flags, frozen=True):
@@ -28,12 +28,10 @@ class SimulateFlags(Flags, frozen=True):
     days: int
     cached_images: int | None
     pull_time: float
-    pull_bandwidth: str | None
     svg: str | None
     variation: float
     job_time: float
-    pre_pull_limit: int
-    move_replicas: bool
+    settings: dict[str, str]
 
 
 def print_plan(flags: GangPlanFlags) -> GangPlanReport:
@@ -45,6 +43,7 @@ def print_plan(flags: GangPlanFlags) -> GangPlanReport:
             namespace=flags.input.cluster.namespace,
             with_preferences=True,
         )
+        reject_invalid_settings(read_settings(decoded, is_volcano=False).problems)
         previous = read_input(flags.previous, None, reporter=reporter, with_preferences=True)
         policies, now_s = flags.policy.to_policies(), current_time_s(decoded)
         report = plan_gangs(decoded, previous=previous, policies=policies, now_s=now_s)
@@ -54,7 +53,6 @@ def print_plan(flags: GangPlanFlags) -> GangPlanReport:
 
 def print_simulation(flags: SimulateFlags) -> GangSimulationReport:
     """Print and return the result of a simulation."""
-    bandwidth = flags.pull_bandwidth
     options = SimulationOptions(
         days=flags.days,
         churn=flags.churn,
@@ -63,11 +61,7 @@ def print_simulation(flags: SimulateFlags) -> GangSimulationReport:
         pull_s=flags.pull_time,
         variation=flags.variation,
         job_s=flags.job_time,
-        pre_pulls_max=flags.pre_pull_limit,
-        moves_replicas=flags.move_replicas,
-        pull_bytes_per_s=None
-        if bandwidth is None
-        else parse_bandwidth(bandwidth, "--pull-bandwidth"),
+        settings=flags.settings,
     )
     with open_reporter(flags.display.verbosity) as reporter:
         decoded = read_input(*flags.input.resolve(), reporter=reporter, with_preferences=True)

@@ -3,11 +3,11 @@
 import socket
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 
 import msgspec
-from msgspec.structs import replace
 
-from springtide.apps.gang_scheduler.context import GangContext, GangSettings
+from springtide.apps.gang_scheduler.context import GangContext
 from springtide.apps.gang_scheduler.server import standalone_service, volcano_service
 from springtide.cli.exit_codes import USAGE, CommandError
 from springtide.cli.flags import ConnectionFlags, Flags
@@ -19,11 +19,11 @@ from springtide.edge.machine import (
     MachineWallClock,
     random_bytes,
 )
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import SETTING_KEYS, VOLCANO_CONFIG_KEY, GangConfig
 from springtide.runtime.leader_election import LeaderElectionConfig
 from springtide.runtime.service import Service, open_listeners, serve, shutdown_event
 from springtide.state.informers import ClusterInformers
-from springtide.wire.ascend.init_params import near_misses, read_volcano_config
+from springtide.wire.gang_config import parse_config, with_flags
 
 
 class ServerFlags(Flags, frozen=True):
@@ -33,16 +33,11 @@ class ServerFlags(Flags, frozen=True):
     namespace: str
     connection: ConnectionFlags
     config: str | None
-    persist_cache: bool
+    settings: dict[str, str]
     address: str
-    pre_pull_limit: int
 
 
 class StandaloneFlags(ServerFlags, frozen=True):
-    preempt: bool
-    reclaim: bool
-    enqueue: bool
-    move_replicas: bool
     leader_elect: bool
 
 
@@ -52,64 +47,50 @@ class VolcanoFlags(ServerFlags, frozen=True):
 
 def run_standalone(flags: StandaloneFlags) -> None:
     """Schedule until SIGTERM or SIGINT."""
-    settings = replace(
-        _settings(flags),
-        preempts=flags.preempt,
-        reclaims=flags.reclaim,
-        enqueues=flags.enqueue,
-        moves_replicas=flags.move_replicas,
-    )
     election = LeaderElectionConfig(
-        namespace=settings.namespace,
-        name=settings.scheduler_name,
+        namespace=flags.namespace,
+        name=flags.scheduler_name,
         identity=f"{socket.gethostname()}_{random_bytes(8).hex()}",
         is_beside=False,
     )
     service = partial(standalone_service, election=election if flags.leader_elect else None)
-    run_server(partial(_serve, flags, settings, service, groups_workloads=True))
+    run_server(partial(_serve, flags, _config(flags), service, groups_workloads=True))
 
 
 def run_volcano(flags: VolcanoFlags) -> None:
     """Serve Volcano's requests until SIGTERM or SIGINT."""
-    run_server(
-        partial(
-            _serve, flags, _settings(flags), volcano_service, metrics_address=flags.metrics_address
-        )
-    )
+    config = _config(flags)
+    if config.moves_replicas:
+        raise CommandError("move-replicas works only with `gang run`; remove it.", USAGE)
+    address = flags.metrics_address
+    run_server(partial(_serve, flags, config, volcano_service, metrics_address=address))
 
 
-def _settings(flags: ServerFlags) -> GangSettings:
-    config = _read_config(flags.config) if flags.config else GangConfig()
-    return GangSettings(
-        scheduler_name=flags.scheduler_name,
-        namespace=flags.namespace,
-        config=replace(config, pre_pulls_max=flags.pre_pull_limit),
-        persists_cache=flags.persist_cache,
-    )
-
-
-def _read_config(path: str) -> GangConfig:
-    _, value = read_config_document(path)
-    if not isinstance(value, dict) or value.keys().isdisjoint(
-        {"actions", "tiers", "configurations"}
-    ):
-        raise CommandError(
-            f"{path}: expected the content of volcano-scheduler.conf, with init-params under "
-            "`configurations`.",
-            USAGE,
-        )
-    text = msgspec.json.encode(value).decode()
-    config, errors = read_volcano_config(text)
+def _config(flags: ServerFlags) -> GangConfig:
+    """Return the settings in `--config`, as the flags override them."""
+    path = flags.config
+    config, errors, near_misses = parse_config(_read_data(Path(path)) if path else {})
     if errors:
         raise CommandError(f"{path}: {errors[0]}", USAGE)
-    for miss in near_misses(text):
+    for miss in near_misses:
         JsonLogger(MachineWallClock())("configuration", level="warning", message=f"{path}: {miss}")
-    return config
+    return with_flags(config, flags.settings)
+
+
+def _read_data(path: Path) -> dict[str, str]:
+    """Return the data of a mounted ConfigMap. A single file stands for its Volcano configuration."""
+    files = [path / key for key in (VOLCANO_CONFIG_KEY, *SETTING_KEYS)]
+    if data := {
+        file.name: file.read_text("utf-8-sig", "replace") for file in files if file.is_file()
+    }:
+        return data
+    _, value = read_config_document(str(path))
+    return {VOLCANO_CONFIG_KEY: msgspec.json.encode(value).decode()}
 
 
 async def _serve(
     flags: ServerFlags,
-    settings: GangSettings,
+    config: GangConfig,
     service: Callable[[GangContext], Service],
     log: Log,
     metrics_address: str = "",
@@ -125,10 +106,12 @@ async def _serve(
                     cluster,
                     log=log,
                     with_preferences=True,
-                    gang_scheduler=settings.scheduler_name if groups_workloads else "",
+                    gang_scheduler=flags.scheduler_name if groups_workloads else "",
                     with_victim_owners=True,
                 ),
-                settings=settings,
+                scheduler_name=flags.scheduler_name,
+                namespace=flags.namespace,
+                config=config,
                 clock=MachineClock(),
                 wall_clock=MachineWallClock(),
                 log=log,

@@ -40,7 +40,9 @@ def chapter(style: TableStyle, reporter: Reporter) -> Chapter:
     reporter.progress.begin(f"Simulating {pluralize(OPTIONS.days, 'day')}")
     baseline = _simulate(decoded, OPTIONS, prefers=False)
     ours = _simulate(decoded, OPTIONS, prefers=True)
-    held = _simulate(decoded, replace(OPTIONS, return_hold_s=_HOLD_S), prefers=True)
+    held = _simulate(
+        decoded, replace(OPTIONS, settings={"return-hold": f"{_HOLD_S}s"}), prefers=True
+    )
     runs = {
         "Ordinary scheduler": baseline,
         "Springtide's defaults": ours,

@@ -8,7 +8,7 @@ from typing import TypeAlias, TypeVar
 
 import msgspec
 
-from springtide.edge.cluster.errors import ClusterError
+from springtide.edge.cluster.errors import ClusterError, GoneError
 
 T = TypeVar("T")
 
@@ -60,6 +60,11 @@ class Interrupted(msgspec.Struct, frozen=True):
 
     fault: ClusterError
     failures: int
+
+    @property
+    def is_expiry(self) -> bool:
+        """Return whether the watch has merely expired, as that of a quiet kind regularly does."""
+        return isinstance(self.fault, GoneError) and self.failures == 1
 
 
 class Resumed(msgspec.Struct, frozen=True):

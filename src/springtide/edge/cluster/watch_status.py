@@ -31,6 +31,7 @@ class WatchStatus:
         self.is_synced = False
         self.error: ClusterError | None = None
         self.skipped = 0
+        self._failures = 0
         self._log = log
         self._is_optional = is_optional
         self._may_be_forbidden = may_be_forbidden
@@ -49,13 +50,20 @@ class WatchStatus:
         """Return whether the kind is synced and its watch is not interrupted."""
         return self.is_synced and (self.error is None or self._counts_as_empty(self.error))
 
+    @property
+    def failure(self) -> str:
+        """Return the error to tell users of: a denial, or one that has outlasted a retry. Or ''."""
+        if isinstance(self.error, ForbiddenError) and not isinstance(self.error, UnauthorizedError):
+            return f"{self.error} Grant list and watch on {self.name}."
+        return str(self.error) if self.error and self._failures > 1 else ""
+
     def update[T](self, event: InformerEvent[T]) -> None:
         """Record an event of the watch."""
         if self._log:
             self._report(event, self._log)
         match event:
             case Interrupted(fault=error):
-                self.error = error
+                self.error, self._failures = error, event.failures
                 self.is_synced |= self._counts_as_empty(error)
             case Synced():
                 self.is_synced, self.error = True, None
@@ -70,7 +78,8 @@ class WatchStatus:
         kind = self.name
         match event:
             case Interrupted(fault=error, failures=count) if type(error) is not type(self.error):
-                log("interrupted", is_fault=True, kind=kind, failures=count, message=str(error))
+                is_fault = not event.is_expiry
+                log("interrupted", is_fault=is_fault, kind=kind, failures=count, message=str(error))
             case Skipped(key=key, why=message):
                 log("skipped", is_fault=True, kind=kind, object=key, message=message)
             case Resumed():

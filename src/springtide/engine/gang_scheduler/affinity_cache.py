@@ -32,13 +32,16 @@ class AffinityCache:
     def observe(self, jobs: Iterable[Job], *, now_s: float, ttl_s: float) -> None:
         """Begin a cycle: drop tentative entries and expired owners, and commit bound pods."""
         self._tentative.clear()
+        seen = [(job, self.of(job.owner, now_s)) for job in jobs if job.owner and job.resource]
+        # An owner with pods never expires, however long ago the last cycle was.
+        for _, record in seen:
+            record.seen_s = now_s
         for owner in [key for key, item in self.records.items() if now_s - item.seen_s > ttl_s]:
             del self.records[owner]
-        seen = [(job, self.of(job.owner, now_s)) for job in jobs if job.owner and job.resource]
         self._inherit(seen)
         self._note_rejections(seen)
         for job, record in seen:
-            record.seen_s, nodes = now_s, record.home
+            nodes = record.home
             for task in (*job.terminating, *job.failed):
                 if task.pod.node_name:
                     nodes.setdefault(task.rank, task.pod.node_name)

@@ -1,6 +1,6 @@
-"""The allocate action: gives each job at least its minimum of pods, or nothing."""
+"""Places the pending pods of one job: at least as many as its minimum, or none."""
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import cache, partial
 from typing import Final
@@ -13,10 +13,10 @@ from springtide.engine.gang_scheduler.search import needs_search, search
 from springtide.engine.gang_scheduler.session import GangPolicy, Session
 from springtide.engine.scheduler.scoring.image_locality import has_all_images
 from springtide.model.columns import Float64
+from springtide.model.gang_config import GangConfig
 from springtide.model.gang_job import (
     NO_RANK,
     Assignment,
-    GangConfig,
     Job,
     MissReason,
     Task,
@@ -26,31 +26,6 @@ from springtide.model.gang_job import (
 from springtide.model.workload_record import Home
 
 UNEXPLAINED: Final = Waiting(WaitReason.RESOURCES, "")
-
-
-def allocate(session: Session) -> None:
-    """Allocate jobs by priority and age, without regard to queues."""
-    for job in pending_jobs(session):
-        result = allocate_job(session, job)
-        if isinstance(result, Waiting):
-            session.waiting[job.key] = result
-        elif len(result) < len(job.pending):
-            session.waiting[job.key] = explain_shortage(session, job)
-
-
-def pending_jobs(session: Session) -> list[Job]:
-    """Return the valid jobs with pending pods by priority and age, and report the invalid ones."""
-    jobs = []
-    for job in session.jobs.values():
-        waiting = session.waiting.get(job.key)
-        if not job.pending or (waiting and waiting.reason is WaitReason.RESTARTING):
-            continue
-        if problem := validate_job(session, job):
-            session.waiting[job.key] = problem
-        else:
-            jobs.append(job)
-    jobs.sort(key=lambda job: job.sort_key)
-    return _returning_first(session, jobs) if session.config.prefer_previous_node else jobs
 
 
 def validate_job(session: Session, job: Job) -> Waiting | None:
@@ -149,29 +124,9 @@ def exceeds_tolerance(config: GangConfig, moved: int, total: int) -> bool:
 
 
 def held_for_return(home: Home, busy: Iterable[str]) -> Waiting:
-    message = f"previous node {min(busy)} is busy, and return-hold waits for it until {home.expiry}"
-    return Waiting(WaitReason.RETURN_WAIT, message)
-
-
-def _returning_first(session: Session, jobs: Sequence[Job]) -> list[Job]:
-    """Among restarting jobs of one priority and queue, move up those whose nodes are all free.
-
-    An older job would otherwise take those nodes, and both would pull. New jobs keep their place.
-    """
-
-    def is_displaced(index: int) -> bool:
-        job = jobs[index]
-        unplaced = (task for task in job.pending if task.count and session.row_of(task) is None)
-        return not all(session.can_return(job, task) for task in unplaced)
-
-    positions: dict[tuple[int, str], list[int]] = defaultdict(list)
-    for index, job in enumerate(jobs):
-        if session.preference(job).rows:
-            positions[job.priority, job.queue].append(index)
-    moved: dict[int, int] = {}
-    for indexes in positions.values():
-        moved.update(zip(indexes, sorted(indexes, key=is_displaced), strict=True))
-    return [jobs[moved.get(index, index)] for index in range(len(jobs))]
+    """Return the reason of a gang that `return-hold` keeps waiting for its `busy` nodes."""
+    message = f"previous node {min(busy)} is busy, and return-hold waits for it"
+    return Waiting(WaitReason.RETURN_WAIT, f"{message} until {home.claim.expiry}")
 
 
 def _without_cold_nodes(session: Session, job: Job, preference: Preference) -> Preference:
@@ -264,7 +219,7 @@ def _wait_for_previous_node(
 ) -> Waiting | None:
     """Delay a placement that misses a busy node, as `return-hold` and `return-wait` allow."""
     busy = [item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY]
-    if job.key in session.history.evicted.holding and _is_worth_waiting(session, placed):
+    if job.key in session.history.evicted.return_holds and _is_worth_waiting(session, placed):
         return held_for_return(session.history.evicted.homes[job.key], busy)
     wait_s = session.config.return_wait_s or 0
     if not (busy and wait_s):
@@ -272,7 +227,7 @@ def _wait_for_previous_node(
     for item in session.departures:
         if item.node in busy and item.uid in session.ledger.holdings:
             since_s = session.history.return_waits.setdefault(job.key, session.now_s)
-            if session.now_s - since_s >= wait_s:
+            if not session.clock.is_before(since_s + wait_s):
                 return None
             return Waiting(
                 WaitReason.RETURN_WAIT, f"{item.description} on previous node {item.node}"

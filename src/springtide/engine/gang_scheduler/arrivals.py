@@ -9,9 +9,9 @@ from math import inf
 from typing import Final
 
 from springtide.base.timestamps import parse_timestamp
+from springtide.engine.gang_scheduler.clock import CycleClock
 from springtide.engine.gang_scheduler.joint_plan import JointPlan
 from springtide.engine.gang_scheduler.services import is_service
-from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang_job import Job, Waiting, WaitReason
 
 QUIET_S: Final = 2.0
@@ -31,30 +31,29 @@ class Arrivals:
         self._seen_s: dict[str, float] = {}
         self._since_s = self._earlier_s = inf
 
-    def observe(self, session: Session, surplus: Iterable[str]) -> None:
-        """Begin a cycle. The `surplus` pods of an update arrive only once a peak needs them."""
-        before, now_s = self._seen_s, session.now_s
+    def observe(self, jobs: Iterable[Job], surplus: Iterable[str], now_s: float) -> None:
+        """Note the new pods. The `surplus` pods of an update arrive only once a peak needs them."""
+        before = self._seen_s
         self._earlier_s, self._since_s = self._since_s, inf
         self._seen_s = {
             pod.uid: before[pod.uid] if pod.uid in before else _arrival_s(pod.created, now_s)
-            for job in session.jobs.values()
+            for job in jobs
             if job.pending and _may_grow(job)
             for pod in (task.pod for task in job.pending)
         }
         self._seen_s |= dict.fromkeys(surplus, now_s)
 
-    def delays(self, session: Session, plan: JointPlan) -> bool:
+    def delays(self, plan: JointPlan, clock: CycleClock) -> bool:
         """Return whether a plan's evictions must wait, and if so set the next cycle's time."""
         if not self._seen_s or not any(step.evicts for step in plan.steps):
             return False
         tasks = (task for step in plan.steps if step.claimed for task in step.job.pending)
         last_s = max((self._seen_s.get(task.pod.uid, -inf) for task in tasks), default=-inf)
-        since_s = min(self._earlier_s, session.now_s)
+        since_s = min(self._earlier_s, clock.now_s)
         due_s = min(last_s + QUIET_S, since_s + WAIT_S_MAX)
-        if session.now_s >= due_s:
+        if not clock.is_before(due_s):
             return False
         self._since_s = since_s
-        session.wake_at(due_s)
         return True
 
 

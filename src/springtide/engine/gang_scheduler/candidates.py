@@ -139,6 +139,7 @@ class CandidateCache:
             rule,
             strategy,
             job.excluded,
+            job.claims,
         )
         candidates = self._candidates.get(key)
         if candidates is None:
@@ -146,7 +147,7 @@ class CandidateCache:
                 self._candidates.clear()
                 self._chips.clear()
             closed, rows = self._closed_rows(strategy), self._tables.ledger.rows
-            for names, reason in job.excluded:
+            for names, reason in (*job.excluded, *((c.nodes, c.text) for c in job.claims)):
                 closed = closed | {rows[name]: reason for name in names if name in rows}
             mask = np.zeros(len(self._npu), np.bool_)
             mask[list(closed)] = True

@@ -11,7 +11,8 @@ from msgspec.structs import replace
 
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_scheduler.affinity_cache import AffinityCache, name_of
-from springtide.model.gang_job import GangConfig, GangInput, Job, WaitReason, split_eviction
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import GangInput, Job, WaitReason, split_eviction
 from springtide.model.workload_record import Home, Preemption, Wanted, WorkloadRecord
 
 ABSENT_S_MAX: Final = 1200
@@ -22,14 +23,14 @@ Our evictions cause no back-off, but Volcano's and a rank's own failures do.
 
 
 class EvictedWorkloads:
-    """`homes` are by job key, and `holding` has the keys of the gangs within `return-hold`."""
+    """`homes` are by job key, and `return_holds` has the keys of the gangs within `return-hold`."""
 
     def __init__(self, cache: AffinityCache) -> None:
         self._cache = cache
         self._config, self._now_s = GangConfig(), 0.0
         self._evicting: set[str] = set()
         self.homes: dict[str, Home] = {}
-        self.holding: set[str] = set()
+        self.return_holds: set[str] = set()
 
     def preemption(self, job: Job) -> Preemption | None:
         record = self._cache.records.get(job.owner)
@@ -38,16 +39,19 @@ class EvictedWorkloads:
     def home_of(self, record: WorkloadRecord) -> Home | None:
         """Return the home of a workload that is evicted, and is expected back."""
         preemption, wanted = record.preemption, record.wanted
-        if not (preemption and wanted.job) or self._now_s - record.active_s >= ABSENT_S_MAX:
+        if not (preemption and wanted.job) or self._now_s >= record.active_s + ABSENT_S_MAX:
             return None
         ranks = wanted.ranks if self._config.prefer_previous_node else ()
-        is_recent = max(self._now_s - preemption.at_s, 0) < self._config.return_hold_s
+        is_absent = record.active_s < self._now_s
+        expires_s = preemption.at_s + self._config.return_hold_s
+        is_recent = max(self._now_s, preemption.at_s) < expires_s
         return Home(
             wanted=wanted,
             preemption=preemption,
             nodes={rank: record.home[rank] for rank in ranks if rank in record.home},
             is_held=wanted.minimum > 1 and is_recent and not preemption.is_released,
-            expires_s=preemption.at_s + self._config.return_hold_s,
+            expires_s=expires_s,
+            absent_until_s=record.active_s + ABSENT_S_MAX if is_absent else inf,
             created=record.created,
         )
 
@@ -120,7 +124,7 @@ class EvictedWorkloads:
                 record.preemption = None
             elif home := self.home_of(record):
                 self.homes[record.wanted.job] = home
-        self.holding = {key for key, home in self.homes.items() if home.is_held}
+        self.return_holds = {key for key, home in self.homes.items() if home.is_held}
 
     def is_half_evicted(self, job: Job) -> bool:
         """Return whether an earlier leader ended before it had evicted all of a gang."""
@@ -132,19 +136,15 @@ class EvictedWorkloads:
 
         An evicted job keeps its place in the queue, although its pods are new.
         """
-        holds = [
-            (home.wanted, frozenset(home.nodes.values()), home.reservation)
-            for home in self.homes.values()
-            if home.is_held
-        ]
+        holds = [(home.wanted, home.claim) for home in self.homes.values() if home.is_held]
         for job in map(self._with_age, jobs) if self.homes else jobs:
-            held = []
+            claims = []
             if holds and job.resource and (job.pending or len(job.running) < job.minimum):
                 own = self._cache.preferred(job.owner).values()
-                for gang, nodes, reason in holds:
+                for gang, claim in holds:
                     if gang.queue == job.queue and gang.priority >= job.priority:
-                        held.append((nodes.difference(own), reason))
-            yield replace(job, excluded=(*job.excluded, *held)) if held else job
+                        claims.append(replace(claim, nodes=claim.nodes.difference(own)))
+            yield job.behind(claims)
 
     def _with_age(self, job: Job) -> Job:
         record = self._cache.records.get(job.owner) if job.key in self.homes else None

@@ -9,6 +9,7 @@ from contextlib import suppress
 from enum import StrEnum
 from typing import Final
 
+from springtide.engine.gang_scheduler.clock import PERIOD_S, CycleClock
 from springtide.engine.gang_scheduler.history import FaultRecord, History
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.session import Session
@@ -29,8 +30,6 @@ from springtide.model.npu import chip_mask
 
 JOB_RESTART_CYCLES: Final = 12
 """A replacement that is pending for this many cycles restarts the whole job."""
-_CYCLE_S: Final = 1
-"""Cycles that follow each other more closely count as one."""
 _FAULT_LABEL: Final = "fault-type"
 _HOT_SWITCH_ANNOTATION: Final = "needVolcanoOpe"
 
@@ -45,7 +44,9 @@ class FaultType(StrEnum):
     SUBHEALTH = "SubHealthFault"
 
 
-def reschedule_faults(session: Session) -> list[tuple[Task, FaultType]]:
+def restart_faulty_jobs(
+    session: Session, evictions: list[Eviction], waiting: dict[str, Waiting]
+) -> list[tuple[Task, FaultType]]:
     """Add the evictions of faulty jobs, and return the faults that other controllers handle."""
     external: list[tuple[Task, FaultType]] = []
     for job in session.jobs.values():
@@ -63,10 +64,10 @@ def reschedule_faults(session: Session) -> list[tuple[Task, FaultType]]:
         elif faults:
             session.history.faults[job.key] = record
             _begin(session, job, record, faults)
-            _evict(session, job, record)
+            _evict(job, record, session.clock, evictions, waiting)
         elif record.faulty:
             _advance(session, job, record)
-            _evict(session, job, record)
+            _evict(job, record, session.clock, evictions, waiting)
     return external
 
 
@@ -162,8 +163,11 @@ def _advance(session: Session, job: Job, record: FaultRecord) -> None:
     elif (
         job.pending
         and job.recovery.scope is RestartScope.ESCALATING
-        and session.now_s - record.counted_s >= _CYCLE_S
+        and record.pending_cycles < JOB_RESTART_CYCLES
+        # Cycles that follow each other more closely count as one.
+        and not session.clock.is_before(record.counted_s + PERIOD_S)
     ):
+        session.clock.wake_soon()
         record.counted_s = session.now_s
         record.pending_cycles += 1
         _restart(session, job, record, _escalated(session, job, record))
@@ -172,7 +176,7 @@ def _advance(session: Session, job: Job, record: FaultRecord) -> None:
 def _escalated(session: Session, job: Job, record: FaultRecord) -> Sequence[Task]:
     if record.pending_cycles == JOB_RESTART_CYCLES:
         return job.tasks
-    with suppress(InvalidJobError):  # The allocate action reports it.
+    with suppress(InvalidJobError):  # `validate_job` reports it.
         if size := dict(session.policy(job).restart_stages).get(record.pending_cycles):
             # Ranks start at 1 if the master uses no accelerator.
             workers = (task for task in job.tasks if task.count)
@@ -194,16 +198,22 @@ def _restart(session: Session, job: Job, record: FaultRecord, tasks: Sequence[Ta
         record.deadlines.setdefault(task.pod.uid, session.now_s + record.grace_s)
 
 
-def _evict(session: Session, job: Job, record: FaultRecord) -> None:
+def _evict(
+    job: Job,
+    record: FaultRecord,
+    clock: CycleClock,
+    evictions: list[Eviction],
+    waiting: dict[str, Waiting],
+) -> None:
     tasks = (*job.tasks, *job.failed, *job.terminating)
     # Faulty pods go last, so that a scheduler that restarts midway finds the fault again.
     for task in sorted(tasks, key=lambda task: task.rank in record.faulty):
         deadline = record.deadlines.get(task.pod.uid)
         if deadline is None:
             continue
-        is_forced = session.now_s >= deadline or task.pod.is_finished or not task.pod.node_name
+        is_forced = not clock.is_before(deadline) or task.pod.is_finished or not task.pod.node_name
         if is_forced or not task.pod.is_terminating:
-            session.evictions.append(
+            evictions.append(
                 Eviction(
                     job=job.key,
                     task=task,
@@ -217,4 +227,4 @@ def _evict(session: Session, job: Job, record: FaultRecord) -> None:
     is_deleted = any(task.pod.uid in record.deadlines for task in job.pending)
     if is_deleted or (job.pending and staying < min(len(job.running), job.minimum)):
         message = f"the job is restarting after {record.message}"
-        session.waiting[job.key] = Waiting(WaitReason.RESTARTING, message)
+        waiting[job.key] = Waiting(WaitReason.RESTARTING, message)

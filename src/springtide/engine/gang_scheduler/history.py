@@ -8,7 +8,8 @@ from springtide.engine.gang_scheduler.affinity_cache import AffinityCache
 from springtide.engine.gang_scheduler.evicted import ABSENT_S_MAX, EvictedWorkloads
 from springtide.engine.gang_scheduler.lost_ranks import LostRanks
 from springtide.engine.gang_scheduler.policy import NO_PREFERENCE, Preference
-from springtide.model.gang_job import GangConfig, GangInput, GonePod, Job
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import GangInput, GonePod, Job
 
 
 class FaultRecord(msgspec.Struct, kw_only=True):

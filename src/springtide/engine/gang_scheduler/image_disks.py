@@ -19,7 +19,8 @@ from springtide.engine.scheduler.scoring.image_locality import (
     largest_listed_bytes,
     listed_bytes,
 )
-from springtide.model.gang_job import PULL_S_MAX, GangConfig
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import PULL_S_MAX
 from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.resources import amounts

@@ -16,15 +16,13 @@ from springtide.engine.gang_scheduler.min_resources import keeps_room
 from springtide.engine.gang_scheduler.preemption import PreemptionPlan, VictimSearch, required_count
 from springtide.engine.gang_scheduler.queues import QueueShares, share_resource
 from springtide.engine.gang_scheduler.reclaim import ReclaimRules
-from springtide.engine.gang_scheduler.reservations import Reservations, unplaced
+from springtide.engine.gang_scheduler.reservations import Reservations, quality, unplaced
 from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.starvation import Starvation, behind
 from springtide.engine.gang_scheduler.teams import TeamUsage
 from springtide.engine.gang_scheduler.victims import Tier, Victim
 from springtide.model.gang_job import EvictionReason, Job, MissReason, Task
-
-EvictionPolicy = Callable[[Job], Sequence[EvictionReason]]
 
 
 class Step(msgspec.Struct, kw_only=True):
@@ -88,7 +86,6 @@ class EvictionPlanner(msgspec.Struct, frozen=True, kw_only=True):
     starvation: Starvation
     teams: TeamUsage | None
     jobs: Sequence[Job]
-    evicts_for: EvictionPolicy
     patient: Collection[str]
     vacated: Collection[str]
 
@@ -139,7 +136,7 @@ class _Pass:
         self._session, self._shares = session, shares = planner.session, planner.shares
         self._reservations = planner.reservations.copy()
         self._starvation = copy(planner.starvation)
-        self._starvation.holds = dict(self._starvation.holds)
+        self._starvation.jobs = dict(self._starvation.jobs)
         self._vacated = set(planner.vacated)
         self._displaced: set[str] = set()
         self._claimable: dict[Hashable, int] = {}
@@ -161,7 +158,7 @@ class _Pass:
             if job.key in self._displaced:
                 continue
             binding, _ = self._starvation.against(self._session, self._shares, job)
-            if (shape := (self._shape(job), *(hold.exclusion for hold in binding))) in infeasible:
+            if (shape := (self._shape(job), *(item.claim for item in binding))) in infeasible:
                 infeasible[shape].append(job)
                 continue
             with behind(self._shares, job, binding) as later:
@@ -199,7 +196,7 @@ class _Pass:
         if waiting := self._planner.patient:
             job = replace(job, pending=tuple(t for t in job.pending if t.pod.uid not in waiting))
         may_evict = job.pending and all(task.pod.spec.may_preempt for task in job.pending)
-        return job, self._planner.evicts_for(job) if may_evict else ()
+        return job, self._session.input.evicts_for(job) if may_evict else ()
 
     def _plan(self, job: Job) -> PreemptionPlan:
         is_freeing = self._reservations.leaving or self._displaced
@@ -238,7 +235,7 @@ class _Pass:
             and not self._leaves_home(job, plan)
         )
         if is_reserved:
-            self._starvation.holds.pop(job.key, None)
+            self._starvation.jobs.pop(job.key, None)
             self._reservations.reserve(job, plan.assignments, released)
         return Step(
             job=job,
@@ -271,9 +268,9 @@ class _Pass:
         for task in tasks:
             session.release(task.pod.uid)
         self._shares.charge(job, tasks, -1)
-        whole = replace(unplaced(session, session.jobs[job.key]), excluded=job.excluded)
+        whole = replace(unplaced(session, session.jobs[job.key]), claims=job.claims)
         joint = self._search.attempt(whole, plan.victims)
-        if joint.quality > PreemptionPlan((*plan.assignments, *displaced)).quality:
+        if quality(joint.assignments) > quality((*plan.assignments, *displaced)):
             session.commit()
             return joint, [task.pod.uid for task in tasks]
         session.revert()
@@ -285,7 +282,7 @@ class _Pass:
         if job.running or job.role_minimums:
             return job.key
         kinds = tuple([self._session.evaluate(job, task) for task in job.pending])
-        policy = repr(self._session.policy(job)), *self._planner.evicts_for(job)
+        policy = repr(self._session.policy(job)), *self._session.input.evicts_for(job)
         size = job.minimum, job.pending[0].pod.spec, job.group and job.group.min_resources
         waits = sum(task.pod.uid in self._planner.patient for task in job.pending)
         rank = job.queue, job.priority, runs_service(job)

@@ -47,7 +47,7 @@ def likely_nodes(
         left = set(session.preference(service).previous.values())
         left -= {task.pod.node_name for task in service.running}
         task = service.pending[-1] if service.pending else unbound(service.running[-1])
-        with suppress(InvalidJobError):  # The allocate action reports it.
+        with suppress(InvalidJobError):  # `validate_job` reports it.
             pulls += _on_free_nodes(session, service, task, len(left))
     unique: dict[tuple[str, tuple[str, ...]], Pull] = {}
     for item in pulls:

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from springtide.engine.gang_scheduler.allocate import allocate_job
 from springtide.engine.gang_scheduler.image_disks import ImageDisks
 from springtide.engine.gang_scheduler.likely_nodes import Pull, likely_nodes
+from springtide.engine.gang_scheduler.result import CycleResult
 from springtide.engine.gang_scheduler.scale_in import GANGS_MAX, deletion_costs
 from springtide.engine.gang_scheduler.services import is_service
 from springtide.engine.gang_scheduler.session import Session
@@ -32,48 +33,45 @@ _WAITS: Final = {
 
 
 class Lookahead:
-    """The last action of a cycle. It changes nothing in the session.
-
-    `deletion_costs` are the costs that replicas should have, by uid. `pulls` are those whose node
-    lacks an image, the most urgent first. `refused` has, by job, the first that a disk forbids.
-    """
+    """Chooses deletion costs and pulls, without a change to the session."""
 
     def __init__(self) -> None:
-        self.deletion_costs: Mapping[str, int] = {}
-        self.pulls: list[Pull] = []
-        self.refused: dict[str, str] = {}
         self.limiter = PullLimiter()
+        self._costs: Mapping[str, int] = {}
         self._busy_s = inf
 
-    def __call__(self, session: Session) -> None:
-        """Update the costs and the pulls."""
-        config, self.pulls, self.refused = session.config, [], {}
-        if session.assignments or session.evictions:
+    def update(self, session: Session, result: CycleResult) -> None:
+        """Add to the result the costs that replicas should have, and the images that nodes lack."""
+        config = session.config
+        if session.assignments or result.evictions:
             self._busy_s = min(self._busy_s, session.now_s)
             if session.now_s < self._busy_s + _DEFER_S_MAX:
+                result.deletion_costs = self._costs
                 return
-        self.deletion_costs, self._busy_s = {}, inf
+        self._costs, self._busy_s = {}, inf
         if not (config.prefer_previous_node and (config.steers_scale_in or config.pre_pulls_max)):
             return
-        gangs = _waiting_gangs(session)
+        gangs = _waiting_gangs(session, result.waiting)
         plans = _expected_placements(session, gangs) if gangs else []
         wanted = {plan[0].job: {item.node for item in plan} for plan in plans}
         wanted |= _homes_without_pods(session)
         if config.steers_scale_in:
-            self.deletion_costs = deletion_costs(session, wanted)
+            holds = session.history.evicted.return_holds
+            self._costs = deletion_costs(session.jobs.values(), wanted, holds)
+            result.deletion_costs = self._costs
         if config.pre_pulls_max:
-            self._choose_pulls(session, likely_nodes(session, gangs, plans))
+            self._choose_pulls(session, likely_nodes(session, gangs, plans), result)
 
-    def _choose_pulls(self, session: Session, likely: Iterable[Pull]) -> None:
+    def _choose_pulls(self, session: Session, likely: Iterable[Pull], result: CycleResult) -> None:
         disks = ImageDisks(session)
         for item in likely:
             row, images = session.ledger.rows[item.node], item.task.pod.preferences.images
             if not disks.missing(row, images):
                 self.limiter.reset(item)
             elif refusal := disks.reserve(row, images):
-                self.refused.setdefault(item.job, f"{item.node}: {refusal}")
+                result.refused_pulls.setdefault(item.job, f"{item.node}: {refusal}")
             else:
-                self.pulls.append(item)
+                result.pulls.append(item)
 
 
 class PullLimiter:
@@ -111,7 +109,7 @@ class PullLimiter:
         self._attempts.pop((item.node, frozenset(item.task.pod.preferences.images)), None)
 
 
-def _waiting_gangs(session: Session) -> list[Job]:
+def _waiting_gangs(session: Session, waiting: Mapping[str, Waiting]) -> list[Job]:
     """Return the first waiting gangs or, only if there are none, the first single pods.
 
     Each single pod would take room on a disk, and a node from a gang's expected place.
@@ -119,21 +117,21 @@ def _waiting_gangs(session: Session) -> list[Job]:
     jobs = [
         job
         for job in session.jobs.values()
-        if job.key in session.waiting
-        and session.waiting[job.key].reason in _WAITS
+        if job.key in waiting
+        and waiting[job.key].reason in _WAITS
         and job.resource
         and job.pending
         and not job.running
         and not is_service(job.pending[0].pod)
-        and not _has_final_places(session, job)
+        and not _has_final_places(session, job, waiting[job.key])
     ]
     jobs.sort(key=lambda job: job.sort_key)
     return ([job for job in jobs if job.minimum > 1] or jobs)[:GANGS_MAX]
 
 
-def _has_final_places(session: Session, job: Job) -> bool:
+def _has_final_places(session: Session, job: Job, waiting: Waiting) -> bool:
     """A gang that waits for its previous nodes holds other places only in case they stay busy."""
-    if session.waiting[job.key].reason is WaitReason.RETURN_WAIT:
+    if waiting.reason is WaitReason.RETURN_WAIT:
         return False
     return any(session.row_of(task) is not None for task in job.pending)
 
@@ -192,5 +190,5 @@ def _place(session: Session, gang: Job, leaving: dict[int, list[str]]) -> Sequen
     for item in plan:
         for uid in leaving.pop(item.holding.row, ()):
             session.release(uid)
-        session.hold(item)
+        session.assume(item)
     return plan

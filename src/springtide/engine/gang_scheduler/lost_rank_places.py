@@ -1,11 +1,7 @@
 """Chooses the room that is kept for a gang's lost ranks, by placing stand-ins for their pods."""
 
-from collections.abc import Iterable
-
 from msgspec.structs import replace
 
-from springtide.base.formatting import join_truncated
-from springtide.base.timestamps import format_timestamp
 from springtide.engine.gang_scheduler.allocate import missing_pods, place_job
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.queues import (
@@ -52,14 +48,6 @@ def may_take_room(session: Session, shares: QueueShares, job: Job, gang: Job) ->
     if job.priority == gang.priority and job.key in session.history.lost_ranks.losses:
         return job.key != gang.key
     return job.queue != gang.queue and shares.fits_quota(job)
-
-
-def describe_lost_ranks(session: Session, key: str, nodes: Iterable[str]) -> str:
-    until = format_timestamp(session.history.lost_ranks.losses[key].until_s)
-    return (
-        f"room on {join_truncated(sorted(nodes))} is reserved until {until} "
-        f"for the pods that the running job {key} has lost"
-    )
 
 
 def _with_stand_ins(session: Session, job: Job) -> Job:

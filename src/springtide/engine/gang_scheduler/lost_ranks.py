@@ -1,7 +1,7 @@
 """Follows the running gangs that have fallen below their minimum, as after a drain.
 
 Such a gang holds devices that it cannot use, and its controller may take minutes to replace a pod.
-So `min_resources.keep` holds room for the lost ranks, for a bounded time.
+So `min_resources.keep` keeps room for the lost ranks, for a bounded time.
 """
 
 from collections import Counter

@@ -1,6 +1,6 @@
 """Starts a group only if its `minResources` are free, and keeps them for its later pods.
 
-What a group lacks is held in the ledger by placeholders and charged to its queue. They are placed
+What a group lacks is occupied in the ledger by placeholders and charged to its queue. They are placed
 again in every cycle, before any other job, so nothing has to be remembered. Accelerators are
 kept on nodes that fit the group's last accelerator pod, or on any nodes if it has none yet.
 
@@ -8,6 +8,7 @@ A running gang that has lost ranks keeps room for them in the same way.
 """
 
 from collections import Counter
+from collections.abc import Container, Iterator
 from functools import partial
 from itertools import count
 
@@ -35,6 +36,7 @@ from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang_job import Assignment, Job, Task, Waiting, WaitReason
 from springtide.model.ledger import Holding
 from springtide.model.resources import Amounts, format_amount
+from springtide.model.room_claim import ClaimReason, RoomClaim
 
 Started = tuple[tuple[Assignment, ...], Waiting | None]
 
@@ -43,6 +45,41 @@ def keeps_room(session: Session, job: Job) -> bool:
     """Return whether a job may have placeholders."""
     has_minimum = bool(job.group and job.group.min_resources)
     return has_minimum or job.key in session.history.lost_ranks.losses
+
+
+def keep_placeholders(session: Session, shares: QueueShares, preemptors: Container[str]) -> None:
+    """Place the placeholders of all started jobs. The `preemptors` keep even a part of their room."""
+    for job in session.jobs.values():
+        has_minimum = job.group and job.group.min_resources and job.queue in shares.by_name
+        if has_minimum and job.key not in session.history.lost_ranks.losses:
+            keep(session, shares, job, is_partial=job.key in preemptors)
+    keep_lost_ranks(session, shares)
+
+
+def keep_lost_ranks(session: Session, shares: QueueShares) -> None:
+    """Place the placeholders of the running gangs that have lost ranks."""
+    for gang in gangs_with_lost_ranks(session):
+        if not shares.problem(gang):
+            keep(session, shares, gang)
+
+
+def gangs_with_lost_ranks(session: Session) -> list[Job]:
+    """Return those gangs by priority and age."""
+    gangs = [session.jobs[key] for key in session.history.lost_ranks.losses]
+    return sorted(gangs, key=lambda gang: gang.sort_key)
+
+
+def placeholder_claims(session: Session) -> Iterator[RoomClaim]:
+    """Yield a claim for each job that has lost ranks, or has placeholders for its `minResources`."""
+    losses, names = session.history.lost_ranks.losses, session.ledger.names
+    jobs = [job for job in session.jobs.values() if keeps_room(session, job)]
+    for job in sorted(jobs, key=lambda job: job.sort_key):
+        nodes = frozenset(names[holding.row] for holding in kept(session, job))
+        if loss := losses.get(job.key):
+            reason = ClaimReason.LOST_RANKS
+            yield RoomClaim(holder=job.key, reason=reason, nodes=nodes, until_s=loss.until_s)
+        elif nodes:
+            yield RoomClaim(holder=job.key, reason=ClaimReason.MIN_RESOURCES, nodes=nodes)
 
 
 def start_job(session: Session, shares: QueueShares, job: Job, *, explain: bool = True) -> Started:
@@ -72,14 +109,14 @@ def start_job(session: Session, shares: QueueShares, job: Job, *, explain: bool 
 def keep(
     session: Session, shares: QueueShares, job: Job, *, is_partial: bool = False
 ) -> Waiting | None:
-    """Hold what a started job lacks of its `minResources`, or return why that is not possible.
+    """Keep what a started job lacks of its `minResources`, or return why that is not possible.
 
-    With `is_partial`, what is free is held even so.
+    With `is_partial`, what is free is kept even so.
     """
     release_kept(session, shares, job)
     placed = [task for task in job.tasks if session.row_of(task) is not None]
     if job.key in session.history.lost_ranks.losses and 0 < len(placed) < job.minimum:
-        _keep_lost_ranks(session, shares, replace(job, running=tuple(placed)))
+        _place_lost_ranks(session, shares, replace(job, running=tuple(placed)))
         return None
     # The minimum of a staged gang rises with the first pod of a role, before the others exist.
     is_short = len(job.tasks) < job.minimum and not (job.group and job.group.stages)
@@ -119,8 +156,7 @@ def release_kept(session: Session, shares: QueueShares, job: Job) -> None:
         _charge(session, shares, job, dict(holding.amounts), -1)
 
 
-def _keep_lost_ranks(session: Session, shares: QueueShares, job: Job) -> None:
-    session.wake_at(session.history.lost_ranks.losses[job.key].until_s)
+def _place_lost_ranks(session: Session, shares: QueueShares, job: Job) -> None:
     for index, item in enumerate(places_of_lost_ranks(session, shares, job)):
         holding = Holding(
             uid=_uid(job, index),
@@ -145,7 +181,7 @@ def _place(session: Session, shares: QueueShares, job: Job, *, explain: bool) ->
 
 
 class _Placeholders:
-    """Takes from `lacking` what it can hold."""
+    """Takes from `lacking` what it finds room for."""
 
     def __init__(
         self, session: Session, shares: QueueShares, job: Job, lacking: Counter[str]
@@ -157,7 +193,7 @@ class _Placeholders:
         self._rows: list[int] = []
 
     def place(self) -> None:
-        """Hold room for copies of the job's last accelerator pod, then whatever else is lacking."""
+        """Keep room for copies of the job's last accelerator pod, then whatever else is lacking."""
         session, job = self._session, self._job
         usable = np.ones(session.ledger.count, np.bool_)
         if worker := next((unbound(task) for task in reversed(job.tasks) if task.count), None):
@@ -175,14 +211,14 @@ class _Placeholders:
                 free *= usable
             for row in dict.fromkeys([*self._rows, *np.argsort(-free, kind="stable").tolist()]):
                 if name in self._lacking and free[row]:
-                    self._hold(row, {name: free.item(row)})
+                    self._occupy(row, {name: free.item(row)})
 
     def _copy(self, task: Task) -> None:
         while self._lacking[self._job.resource] >= task.count:
             scores = self._session.scores(self._job, task)
             if scores.item(row := int(scores.argmax())) == NO_FIT:
                 return
-            self._hold(row, {**task.amounts, self._job.resource: task.count})
+            self._occupy(row, {**task.amounts, self._job.resource: task.count})
 
     def _lacks_copies(self, task: Task) -> bool:
         """Return whether the amounts still lacking are those of whole pods like this one."""
@@ -190,7 +226,7 @@ class _Placeholders:
         cpu = copies * requested((task,), CPU)
         return copies > 0 and not rest and self._lacking.get(CPU, cpu) >= cpu
 
-    def _hold(self, row: int, available: Amounts) -> None:
+    def _occupy(self, row: int, available: Amounts) -> None:
         amounts = self._lacking & Counter(available)
         self._lacking -= amounts
         uid = _uid(self._job, len(self._rows))

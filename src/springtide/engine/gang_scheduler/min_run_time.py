@@ -1,11 +1,13 @@
 """Protects pods from preempt and reclaim for `min-run-time`, or for their own cooldown time."""
 
+from collections.abc import Iterable
 from functools import lru_cache
 from math import inf
 from typing import Final
 
 from springtide.base.durations import MalformedDurationError, parse_duration_ns
-from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.clock import CycleClock
+from springtide.engine.gang_scheduler.victims import Victim
 from springtide.engine.profiles.node_status import unix_s
 from springtide.model.gang_job import Job
 from springtide.model.pod import Pod
@@ -14,27 +16,36 @@ COOLDOWN: Final = "volcano.sh/cooldown-time"
 
 
 class MinRunTime:
-    """`protected` has the uids of the pods that are too young to be victims.
+    """`protected` has the pods that are too young to be victims: until when, by uid.
 
     A pod without a start time, or with one in the future, counts from when it was first seen bound.
     """
 
     def __init__(self) -> None:
-        self.protected: set[str] = set()
+        self.protected: dict[str, float] = {}
         self._started_s: dict[str, float] = {}
 
-    def observe(self, session: Session) -> None:
-        """Begin a cycle."""
-        before, now_s = self._started_s, session.now_s
-        self._started_s, self.protected = {}, set()
-        for job in session.jobs.values():
+    def observe(self, jobs: Iterable[Job], default_s: float, now_s: float) -> None:
+        """Find the protected pods. `default_s` applies to a pod without a cooldown time."""
+        before, self._started_s, self.protected = self._started_s, {}, {}
+        for job in jobs:
             for task in job.running:
                 pod, text = task.pod, cooldown_of(job, task.pod)
-                if run_s := session.config.min_run_s if text is None else duration_s(text):
+                if run_s := default_s if text is None else duration_s(text):
                     started_s = min(unix_s(pod.started) or inf, before.get(pod.uid, now_s))
                     self._started_s[pod.uid] = started_s
-                    if now_s - started_s < run_s:
-                        self.protected.add(pod.uid)
+                    if now_s < started_s + run_s:
+                        self.protected[pod.uid] = started_s + run_s
+
+    def young_jobs(self, victims: Iterable[Victim], clock: CycleClock) -> set[str]:
+        """Return the keys of the victims' jobs that are protected. Set a timer if there are any."""
+        young = set()
+        for victim in victims:
+            if any(task.pod.uid in self.protected for task in victim.tasks or victim.job.running):
+                young.add(victim.job.key)
+        if young:  # Another victim may be old enough before these are.
+            clock.wake_at(min(self.protected.values()))
+        return young
 
 
 def cooldown_of(job: Job, pod: Pod) -> str | None:

@@ -16,22 +16,29 @@ from msgspec.structs import replace
 from springtide.base.annotations import REPLICA, SAFE_TO_EVICT
 from springtide.engine.gang_scheduler.allocate import missing_pods
 from springtide.engine.gang_scheduler.columns import NO_FIT
-from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.engine.gang_scheduler.min_resources import start_job
-from springtide.engine.gang_scheduler.queues import free_by_row, next_tasks, requested, unbound
+from springtide.engine.gang_scheduler.queues import (
+    QueueShares,
+    free_by_row,
+    next_tasks,
+    requested,
+    unbound,
+)
 from springtide.engine.gang_scheduler.reservations import unplaced
+from springtide.engine.gang_scheduler.result import CycleResult
 from springtide.engine.gang_scheduler.services import asks_to_spread, is_replica, runs_service
 from springtide.engine.gang_scheduler.session import Session
-from springtide.engine.gang_scheduler.starvation import barred
+from springtide.engine.gang_scheduler.starvation import Starvation, barred
 from springtide.engine.gang_scheduler.victims import is_protected
 from springtide.engine.scheduler.preemption.budgets import EvictionBudgets
 from springtide.model.columns import Bool
 from springtide.model.deletion_costs import LOAD_COST_ANNOTATION, has_own_cost
-from springtide.model.gang_job import NODE_SHORTAGES, Job, Task, WaitReason
+from springtide.model.gang_job import NODE_SHORTAGES, Job, Task, Waiting, WaitReason
 from springtide.model.move import DeploymentState, MoveMark, NewMove
 from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.model.notebooks import is_notebook
 from springtide.model.pod import Pod
+from springtide.model.room_claim import ClaimReason, RoomClaim
 from springtide.model.storage import StorageObjects
 from springtide.model.volumes import ClaimVolume
 from springtide.model.workload import HASH_LABEL
@@ -55,18 +62,22 @@ class Replica(NamedTuple):
 
 def plan_moves(
     session: Session,
-    fair_share: FairShare,
+    shares: QueueShares,
+    starvation: Starvation,
+    result: CycleResult,
     deployments: Mapping[str, DeploymentState],
     *,
-    held: Container[str] = (),
+    return_holds: Container[str] = (),
 ) -> Iterator[list[NewMove]]:
-    """Yield the moves that would start each gang, and then those that clear a `held` one's nodes."""
-    gangs = _waiting_gangs(session) if deployments else []
+    """Yield the moves that would start each gang, then those that clear a `return-hold`."""
+    gangs = _waiting_gangs(session, result.waiting) if deployments else []
     searches = [(gang, _Planner.start) for gang in _with_enough_free(session, gangs)]
-    searches += [(gang, _Planner.clear_home) for gang in gangs if gang.key in held][:_GANGS_MAX]
+    searches += [(gang, _Planner.clear_home) for gang in gangs if gang.key in return_holds][
+        :_GANGS_MAX
+    ]
     if not searches:
         return
-    planner = _Planner(session, fair_share, deployments)
+    planner = _Planner(session, shares, starvation, reserved_nodes(result.claims), deployments)
     for gang, search in searches:
         with session.trial():
             moves = search(planner, gang)
@@ -75,18 +86,21 @@ def plan_moves(
             yield moves
 
 
-def reserved_nodes(session: Session, fair_share: FairShare) -> set[str]:
-    """Return the nodes that take no successor. A gang with a reserved home needs no others."""
-    evicted, holds = session.history.evicted, fair_share.starvation.holds
-    kept = {item.node for plan in fair_share.reservations.plans.values() for item in plan}
-    kept.update(*(holds[key].nodes for key in holds.keys() - evicted.holding))
-    return kept.union(*(evicted.homes[key].nodes.values() for key in evicted.holding))
+def reserved_nodes(claims: Sequence[RoomClaim]) -> set[str]:
+    """Return the nodes that take no successor. A gang with a `return-hold` needs no others."""
+    returning = {claim.holder for claim in claims if claim.reason is ClaimReason.RETURN_HOLD}
+    nodes: set[str] = set()
+    for claim in claims:
+        is_starved = claim.reason is ClaimReason.STARVATION and claim.holder not in returning
+        if is_starved or claim.reason in {ClaimReason.PREEMPTION, ClaimReason.RETURN_HOLD}:
+            nodes |= claim.nodes
+    return nodes
 
 
-def _waiting_gangs(session: Session) -> list[Job]:
+def _waiting_gangs(session: Session, reasons: Mapping[str, Waiting]) -> list[Job]:
     """Return the jobs that lack nodes to start, in their order. A job of one pod counts too."""
     gangs = []
-    for key, waiting in session.waiting.items():
+    for key, waiting in reasons.items():
         job = unplaced(session, session.jobs[key])
         lacks_nodes = waiting.reason in NODE_SHORTAGES or waiting.reason is WaitReason.RETURN_WAIT
         is_short = job.pending and (job.minimum == 1 or missing_pods(job, ()))
@@ -111,15 +125,20 @@ class _Planner:
     """Its searches leave the moves applied to the session."""
 
     def __init__(
-        self, session: Session, fair_share: FairShare, deployments: Mapping[str, DeploymentState]
+        self,
+        session: Session,
+        shares: QueueShares,
+        starvation: Starvation,
+        reserved: Container[str],
+        deployments: Mapping[str, DeploymentState],
     ) -> None:
         self._session = session
-        self._shares, self._starvation = fair_share.shares, fair_share.starvation
+        self._shares, self._starvation = shares, starvation
         self._deployments = deployments
         self._movable = _movable_replicas(session, deployments)
-        names, kept = session.ledger.names, reserved_nodes(session, fair_share)
+        names = session.ledger.names
         used = {t.pod.node_name for job in session.jobs.values() for t in job.running if t.count}
-        self._unreserved = np.array([name not in kept for name in names], np.bool_)
+        self._unreserved = np.array([name not in reserved for name in names], np.bool_)
         self._in_use = np.array([name in used for name in names], np.bool_)
 
     def start(self, gang: Job) -> list[NewMove]:
@@ -130,11 +149,11 @@ class _Planner:
             return []  # It only waits for pods that are leaving.
         free = free_by_row(session, gang.resource, is_accelerator=True)
         previous = set(session.preference(gang).rows.values())
-        is_held = gang.key in session.history.evicted.holding
+        has_hold = gang.key in session.history.evicted.return_holds
 
         def order(row: int) -> tuple[bool, int, bool, int]:
             is_new = row not in previous
-            return is_held and is_new, -free.item(row), is_new, len(self._movable[row])
+            return has_hold and is_new, -free.item(row), is_new, len(self._movable[row])
 
         usable = session.evaluate(gang, gang.pending[-1]).usable()
         sources = sorted((row for row in self._movable if usable[row]), key=order)

@@ -4,7 +4,7 @@ A move is read from the mark on its successor in every cycle, so a new leader go
 scheduler that may not move replicas knows no Deployment, and therefore undoes what it finds.
 """
 
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterator, Sequence
 from math import inf
 from typing import Final, NamedTuple
 
@@ -13,7 +13,7 @@ from msgspec.structs import replace
 from springtide.base.timestamps import format_timestamp, parse_timestamp
 from springtide.engine.gang_scheduler.allocate import validate_job
 from springtide.engine.gang_scheduler.arrivals import WAITING_FOR_PODS
-from springtide.engine.gang_scheduler.fair_share import FairShare
+from springtide.engine.gang_scheduler.clock import CycleClock
 from springtide.engine.gang_scheduler.move_plan import (
     MOVES_MAX,
     Replica,
@@ -21,8 +21,11 @@ from springtide.engine.gang_scheduler.move_plan import (
     plan_moves,
     reserved_nodes,
 )
+from springtide.engine.gang_scheduler.queues import QueueShares
+from springtide.engine.gang_scheduler.result import CycleResult
 from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.starvation import Starvation
 from springtide.model.gang_job import NODE_SHORTAGES, Job, Task
 from springtide.model.move import DeploymentState, Move, MoveMark, MoveStep, NewMove
 from springtide.model.workload import HASH_LABEL
@@ -53,16 +56,13 @@ class _Pause(NamedTuple):
 
 
 class Mover:
-    """The action after `fair_share`. It places successors, and leaves the writes to the caller.
+    """Places successors, and leaves the writes to the caller.
 
-    `moves` are under way, and `new` are to begin. No move begins while another is under way.
-    New moves are looked for once in `interval_s`.
+    New moves are looked for once in `interval_s`, and only while no other move is under way.
     """
 
-    def __init__(self, fair_share: FairShare, interval_s: float = PLAN_INTERVAL_S) -> None:
-        self.moves: list[Move] = []
-        self.new: list[NewMove] = []
-        self._fair_share = fair_share
+    def __init__(self, interval_s: float) -> None:
+        self._moves: list[Move] = []
         self._interval_s = interval_s
         self._is_first = True
         self._planned_s = -inf
@@ -71,34 +71,44 @@ class Mover:
         self._undone: set[str] = set()
         self._pauses: dict[str, _Pause] = {}
 
-    def __call__(self, session: Session) -> None:
-        """Update the moves."""
-        successors = list(self._find(session))
-        self._forget(successors, session.now_s)
-        wanted = _wanted_nodes(session, self._fair_share, successors) if successors else set()
-        self.moves, self.new, self._is_first = [], [], False
+    def update(
+        self, session: Session, shares: QueueShares, starvation: Starvation, result: CycleResult
+    ) -> None:
+        """Add to the result the next step of each move, the moves to begin, and the pauses."""
+        successors, clock = list(self._find(session)), session.clock
+        self._forget(successors, clock)
+        wanted = _wanted_nodes(session, result, successors) if successors else set()
+        self._moves, self._is_first = result.moves, False
         for item in successors:
             step = self._next_step(session, item, is_wanted=item.mark.node in wanted)
             replica = item.replica.task.pod if item.replica else None
-            self.moves.append(Move(item.mark, item.task.pod, replica, step))
-        is_busy = session.assignments or session.evictions or not self.is_idle
-        is_due = session.waiting and session.now_s >= self._planned_s + self._interval_s
-        if session.input.deployments and is_due and not is_busy:
-            self._plan(session, session.input.deployments)
+            result.moves.append(Move(item.mark, item.task.pod, replica, step))
+        paused = {key: pause for key, pause in self._pauses.items() if clock.now_s < pause.until_s}
+        result.problems = [
+            f"No replica of {key} is moved until {format_timestamp(pause.until_s)}: {pause.reason}."
+            for key, pause in paused.items()
+        ]
+        deployments, is_busy = session.input.deployments, session.assignments or result.evictions
+        if not (deployments and result.waiting and self.is_idle) or is_busy:
+            return
+        for pause in paused.values():
+            clock.wake_at(pause.until_s)
+        if clock.is_before(self._planned_s + self._interval_s):
+            return
+        self._planned_s, holds = clock.now_s, session.history.evicted.return_holds
+        movable = {
+            k: state for k, state in deployments.items() if state.may_move and k not in paused
+        }
+        plans = plan_moves(session, shares, starvation, result, movable, return_holds=holds)
+        result.new_moves = next(plans, [])[:MOVES_MAX]
+        self._unseen = list(result.new_moves)
 
     @property
     def is_idle(self) -> bool:
-        return not (self.moves or self._unseen)
-
-    def problems(self, now_s: float) -> Iterator[str]:
-        """Yield why the replicas of some Deployments stay for now."""
-        for deployment, pause in self._pauses.items():
-            if now_s < pause.until_s:
-                until = format_timestamp(pause.until_s)
-                yield f"No replica of {deployment} is moved until {until}: {pause.reason}."
+        return not (self._moves or self._unseen)
 
     def _find(self, session: Session) -> Iterator[_Successor]:
-        if not (self._is_first or self.moves or session.successors):
+        if not (self._is_first or self._moves or session.successors):
             return
         jobs = (*session.successors, *session.jobs.values())
         running = {task.pod.key: Replica(job, task) for job in jobs for task in job.running}
@@ -108,13 +118,14 @@ class Mover:
                     replica = running.get(f"{task.pod.namespace}/{mark.replica}")
                     yield _Successor(job, task, mark, replica)
 
-    def _forget(self, successors: Sequence[_Successor], now_s: float) -> None:
+    def _forget(self, successors: Sequence[_Successor], clock: CycleClock) -> None:
+        now_s = clock.now_s
         uids = {item.task.pod.uid for item in successors}
         self._undone &= uids
         self._joining_s = {uid: at_s for uid, at_s in self._joining_s.items() if uid in uids}
         marks = {item.mark for item in successors}
         self._unseen = [new for new in self._unseen if new.mark not in marks]
-        while self._unseen and now_s >= self._planned_s + PLACE_S_MAX:
+        while self._unseen and not clock.is_before(self._planned_s + PLACE_S_MAX):
             mark, pod, _ = self._unseen.pop()
             self._pause(mark.workload(pod), f"the successor of {pod.name} was not created", now_s)
         for deployment, pause in list(self._pauses.items()):
@@ -147,7 +158,8 @@ class Mover:
             return MoveStep.RETURN if serves else MoveStep.DELETE
         # 3. Wait until the successor is available, and no other pod would go in the replica's place.
         available_s = parse_timestamp(pod.ready_since) + min_ready_s if pod.ready == "True" else inf
-        is_due = now_s >= available_s and self._joining_s.keys() <= {pod.uid}
+        session.clock.wake_at(now_s + left_s)
+        is_due = not session.clock.is_before(available_s) and self._joining_s.keys() <= {pod.uid}
         if is_due and deployment and is_ready(item.replica.job, deployment):
             self._joining_s.setdefault(pod.uid, now_s)
             return MoveStep.JOIN
@@ -171,18 +183,6 @@ class Mover:
             pause_s = min(2 * (last.until_s - last.since_s), _PAUSE_S_MAX) if last else PAUSE_S
             self._pauses[deployment] = _Pause(now_s, now_s + pause_s, reason)
 
-    def _plan(self, session: Session, deployments: Mapping[str, DeploymentState]) -> None:
-        now_s = session.now_s
-        movable = {key: state for key, state in deployments.items() if state.may_move}
-        for key, pause in self._pauses.items():
-            if now_s < pause.until_s:
-                movable.pop(key, None)
-                session.wake_at(pause.until_s)
-        self._planned_s = now_s
-        plans = plan_moves(session, self._fair_share, movable, held=session.history.evicted.holding)
-        self.new = next(plans, [])[:MOVES_MAX]
-        self._unseen = list(self.new)
-
 
 def _obstacle(
     session: Session, item: _Successor, deployment: DeploymentState | None, *, is_wanted: bool
@@ -203,17 +203,15 @@ def _obstacle(
     return ""
 
 
-def _wanted_nodes(
-    session: Session, fair_share: FairShare, successors: list[_Successor]
-) -> set[str]:
+def _wanted_nodes(session: Session, result: CycleResult, successors: list[_Successor]) -> set[str]:
     """Return the nodes that are reserved, or whose successors keep a service's new pod waiting."""
     unbound = {item.mark.node for item in successors if not item.task.pod.node_name}
-    wanted = unbound & reserved_nodes(session, fair_share)
+    wanted = unbound & reserved_nodes(result.claims)
     rows = {row for item in successors if (row := session.row_of(item.task)) is not None}
     with session.trial():
         for item in successors:
             session.release(item.task.pod.uid)
-        for key, waiting in session.waiting.items():
+        for key, waiting in result.waiting.items():
             job = session.jobs[key]
             lacks_room = waiting.reason in NODE_SHORTAGES or waiting is WAITING_FOR_PODS
             if lacks_room and job.pending and runs_service(job):

@@ -1,9 +1,7 @@
 """Chooses between buying and evicting: a pod that may get a new node evicts nothing."""
 
-from collections.abc import Sequence
-from typing import Final
-
-from msgspec.structs import replace
+from collections.abc import Mapping, Sequence
+from typing import Final, NamedTuple
 
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_scheduler.allocate import allocate_job, missing_pods
@@ -16,32 +14,38 @@ PROVISION_S_MAX: Final = 900
 """Cluster Autoscaler and Karpenter also give up on a new node after 15 minutes."""
 
 
-class NodeWait:
-    """`waiting` has the uids of the pods that must not evict in this cycle."""
+class NodeWait(NamedTuple):
+    """The `uids` of a job's pods that must not evict: for `eviction-delay`, or as nodes start."""
+
+    uids: set[str]
+    is_delay: bool
+
+
+class NodeWaits:
+    """Knows since when each pod has been unschedulable."""
 
     def __init__(self) -> None:
-        self.waiting: set[str] = set()
         self._since_s: dict[str, float] = {}
 
-    def update(self, session: Session, jobs: Sequence[Job]) -> None:
-        """Find the pods that wait among jobs that lack capacity, and add that to their reasons."""
-        before, self._since_s, self.waiting = self._since_s, {}, set()
+    def find(
+        self, session: Session, jobs: Sequence[Job], waiting: Mapping[str, Waiting]
+    ) -> dict[str, NodeWait]:
+        """Return which of these jobs wait for a new node, by key."""
+        before, self._since_s, waits = self._since_s, {}, {}
         delay_s, now_s = session.config.eviction_delay_s, session.now_s
         for job in jobs if delay_s or session.input.scale_ups else ():
-            waiting = session.waiting[job.key]
-            if waiting.reason not in NODE_SHORTAGES or not job.pending:
+            if waiting[job.key].reason not in NODE_SHORTAGES:
                 continue
             since_s = {
                 task.pod.uid: before.get(task.pod.uid) or _unschedulable_s(task.pod, now_s)
                 for task in job.pending
             }
             self._since_s |= since_s
-            uids, note = _with_new_nodes(session, job), "it evicts nothing while new nodes start"
-            if now_s - min(since_s.values()) < delay_s:
-                uids, note = set(since_s), "it evicts nothing until eviction-delay has passed"
-            if uids:
-                self.waiting |= uids
-                session.waiting[job.key] = replace(waiting, message=f"{waiting.message}; {note}")
+            if session.clock.is_before(min(since_s.values()) + delay_s):
+                waits[job.key] = NodeWait(set(since_s), is_delay=True)
+            elif uids := _with_new_nodes(session, job):
+                waits[job.key] = NodeWait(uids, is_delay=False)
+        return waits
 
 
 def _unschedulable_s(pod: Pod, now_s: float) -> float:
@@ -56,7 +60,9 @@ def _with_new_nodes(session: Session, job: Job) -> set[str]:
     # A pod that fits an existing or a starting node may get no answer of its own.
     served = [task for task in job.pending if answers.get(task.pod.uid, 0) is not None]
     times_s = [at_s for task in served if (at_s := answers.get(task.pod.uid))]
-    if not times_s or session.now_s - min(times_s) >= PROVISION_S_MAX or missing_pods(job, served):
+    if not times_s or missing_pods(job, served):
+        return set()
+    if not session.clock.is_before(min(times_s) + PROVISION_S_MAX):
         return set()
     # An autoscaler serves only the pods that exist. Once these fit, no further node comes.
     if any(uncreated(job, resource) for resource in min_resources(job.group)):

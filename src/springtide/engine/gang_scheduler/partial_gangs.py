@@ -6,11 +6,13 @@ gang that has started cannot look like that. The evidence needs no extra write a
 """
 
 import re
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from springtide.engine.gang_scheduler.allocate import missing_pods
-from springtide.engine.gang_scheduler.session import Session
+from springtide.engine.gang_scheduler.clock import CycleClock
+from springtide.engine.gang_scheduler.result import CycleResult
+from springtide.model.gang_config import GangConfig
 from springtide.model.gang_job import Eviction, EvictionReason, Job, Task, Waiting, WaitReason
 from springtide.model.workload import HASH_LABEL
 
@@ -28,54 +30,48 @@ def first_bind_marks(job: Job, tasks: Sequence[Task]) -> dict[str, str]:
 
 
 class PartialGangs:
-    """An action. A gang's timeout starts again whenever another of its pods is bound.
-
-    `outdated` are the tasks whose mark must be removed: their gang started without the named pod.
-    """
+    """A gang's timeout starts again whenever another of its pods is bound."""
 
     def __init__(self) -> None:
-        self.outdated: list[Task] = []
         self._progress: dict[str, tuple[int, float]] = {}
         self._released: set[str] = set()
 
-    @property
-    def is_idle(self) -> bool:
-        """Return whether no timeout is running."""
-        return not self._progress
-
-    def __call__(self, session: Session) -> None:
-        """Evict the running pods of the gangs whose timeout has passed."""
+    def release(
+        self, jobs: Mapping[str, Job], config: GangConfig, clock: CycleClock, result: CycleResult
+    ) -> list[Task]:
+        """Evict the gangs whose timeout has passed. Return the marked pods of gangs that started."""
         before, self._progress = self._progress, {}
         released, self._released = self._released, set()
-        self.outdated = []
-        for key, job in session.jobs.items():
+        outdated = []
+        for key, job in jobs.items():
             # A gang whose pods are deleted as they finish has no pending pods, and is not partial.
             if job.error or not job.running or not (job.pending or key in before):
                 continue
             witnesses = _witnesses(job)
             if not missing_pods(job, ()):
-                self.outdated += witnesses
+                outdated += witnesses
                 continue
             timeout_s = job.recovery.partial_gang_s
             is_releasing = any(task.pod.uid in released for task in job.running)
             if witnesses or is_releasing or _is_below_bound_minimum(job):
-                timeout_s = timeout_s or session.config.partial_gang_s
+                timeout_s = timeout_s or config.partial_gang_s
             if not timeout_s:
                 continue
             count, since_s = before.get(key, (0, 0))
             if len(job.running) > count:
-                since_s = session.now_s
+                since_s = clock.now_s
             self._progress[key] = len(job.running), since_s
-            if session.now_s - since_s >= timeout_s:
-                self._release(session, job, timeout_s)
+            if not clock.is_before(since_s + timeout_s):
+                self._evict(job, timeout_s, result)
+        return outdated
 
-    def _release(self, session: Session, job: Job, timeout_s: float) -> None:
+    def _evict(self, job: Job, timeout_s: float, result: CycleResult) -> None:
         message = f"the gang had fewer than {job.minimum} bound pods for {timeout_s:g} s"
-        session.waiting[job.key] = Waiting(WaitReason.RESTARTING, message)
+        result.waiting[job.key] = Waiting(WaitReason.RESTARTING, message)
         self._released.update(task.pod.uid for task in job.running)
         witnesses = {task.pod.uid for task in _witnesses(job)}
         # The evidence goes last, so that a scheduler that restarts midway finds it again.
-        session.evictions += [
+        result.evictions += [
             Eviction(job=job.key, task=task, reason=EvictionReason.PARTIAL_GANG, message=message)
             for task in sorted(job.running, key=lambda task: task.pod.uid in witnesses)
         ]

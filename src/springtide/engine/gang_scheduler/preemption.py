@@ -58,11 +58,6 @@ class PreemptionPlan(msgspec.Struct, frozen=True):
     victims: Sequence[Victim] = ()
     claimed: int = 0
 
-    @property
-    def quality(self) -> tuple[int, int]:
-        """Return a key that is greater for more pods, then for more ranks that return."""
-        return len(self.assignments), -sum(item.miss is not None for item in self.assignments)
-
 
 def required_count(job: Job) -> int:
     """Return for how many pending pods a job may evict: as in Volcano, those of its minimum.
@@ -164,7 +159,7 @@ class VictimSearch:
         """Give the victims' capacity to the job, and return the tasks that lose it."""
         released = self._release(plan.victims)
         for assignment in plan.assignments:
-            self._session.hold(assignment)
+            self._session.assume(assignment)
         tasks = [item.task for item in plan.assignments]
         self._shares.charge(job, tasks)
         if keeps_room(self._session, job):

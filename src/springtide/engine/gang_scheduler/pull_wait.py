@@ -17,43 +17,58 @@ from springtide.engine.gang_scheduler.queues import QueueShares
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.scheduler.scoring.image_locality import missing_bytes
 from springtide.model.gang_job import Assignment, Job, MissReason, Waiting, WaitReason
+from springtide.model.room_claim import ClaimReason, RoomClaim
 from springtide.model.workload_record import Home
 
 _REMOVAL_S: Final = 10
 """The time that a kubelet gets to remove a pod after its grace period, or Kubernetes its claims."""
 
 
-def wait_instead_of_pulling(
-    session: Session, shares: QueueShares, job: Job, placed: tuple[Assignment, ...]
-) -> Started:
-    """Return the places that a job takes: its assignments, or those it waits for, with the reason."""
-    busy = {item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY}
-    if not busy or job.minimum == 1 or job.running:
-        return placed, None
-    since_s = session.history.return_waits.get(job.key, session.now_s)
-    pulled_s = since_s + _pull_s(session, placed)
-    if plan := _after_terminations(session, shares, job, placed, pulled_s):
-        nodes = join_truncated(sorted(busy.intersection(item.node for item in plan)))
-        message = f"pods are terminating on {nodes}, which takes less time than a pull elsewhere"
-    elif home := _displaced_home(session, job, placed):
-        due_s = pulled_s - max(since_s - home.preemption.at_s, 0)
-        if session.now_s >= due_s:
+class PullWaits:
+    """Has the claims of the gangs that wait in the current cycle."""
+
+    def __init__(self) -> None:
+        self._claims: list[RoomClaim] = []
+
+    def clear(self) -> None:
+        self._claims = []
+
+    def claims(self, _: Session) -> list[RoomClaim]:
+        return self._claims
+
+    def wait_or_start(
+        self, session: Session, shares: QueueShares, job: Job, placed: tuple[Assignment, ...]
+    ) -> Started:
+        """Return a job's assignments or, with the reason, the places for which it waits instead."""
+        busy = {item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY}
+        if not busy or job.minimum == 1 or job.running:
             return placed, None
-        plan = placed
-        session.wake_at(due_s)
-        message = (
-            f"previous node {min(busy)} is busy, and the job waits as long as a pull "
-            f"before it takes the nodes of {home.wanted.job}"
-        )
-    else:
-        return placed, None
-    session.history.return_waits[job.key] = since_s
-    for item in placed:
-        session.release(item.task.pod.uid)
-    for item in plan:
-        session.hold(item)
-    session.nominate(plan)
-    return plan, Waiting(WaitReason.RETURN_WAIT, message)
+        since_s = session.history.return_waits.get(job.key, session.now_s)
+        pulled_s = since_s + _pull_s(session, placed)
+        plan, until_s = _after_terminations(session, shares, job, placed, pulled_s)
+        if plan:
+            names = join_truncated(sorted(busy.intersection(item.node for item in plan)))
+            message = (
+                f"pods are terminating on {names}, which takes less time than a pull elsewhere"
+            )
+        elif home := _displaced_home(session, job, placed):
+            plan, until_s = placed, pulled_s - max(since_s - home.preemption.at_s, 0)
+            if session.now_s >= until_s:
+                return placed, None
+            message = (
+                f"previous node {min(busy)} is busy, and the job waits as long as a pull "
+                f"before it takes the nodes of {home.wanted.job}"
+            )
+        else:
+            return placed, None
+        session.history.return_waits[job.key] = since_s
+        for item in placed:
+            session.release(item.task.pod.uid)
+        for item in plan:
+            session.assume(item)
+        nodes, reason = frozenset(item.node for item in plan), ClaimReason.PULL_WAIT
+        self._claims.append(RoomClaim(holder=job.key, reason=reason, nodes=nodes, until_s=until_s))
+        return plan, Waiting(WaitReason.RETURN_WAIT, message)
 
 
 def _displaced_home(session: Session, job: Job, placed: Sequence[Assignment]) -> Home | None:
@@ -73,10 +88,13 @@ def _displaced_home(session: Session, job: Job, placed: Sequence[Assignment]) ->
 
 def _after_terminations(
     session: Session, shares: QueueShares, job: Job, placed: Sequence[Assignment], pulled_s: float
-) -> tuple[Assignment, ...]:
-    """Return the places that terminating pods leave, if the gang runs there before `pulled_s`."""
+) -> tuple[tuple[Assignment, ...], float]:
+    """Return the places that terminating pods leave, if the gang runs there before `pulled_s`.
+
+    Also return the time at which the first of those pods is overdue.
+    """
     if session.config.return_wait_s is not None or pulled_s <= session.now_s:
-        return ()
+        return (), 0
     busy = {item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY}
     gone_s = {
         item.uid: at_s
@@ -84,14 +102,14 @@ def _after_terminations(
         if item.node in busy and session.now_s < (at_s := item.deadline_s + _REMOVAL_S) < pulled_s
     }
     if not gone_s:
-        return ()
+        return (), 0
     with session.trial():
         for uid in (*gone_s, *(item.task.pod.uid for item in placed)):
             session.release(uid)
         plan, _ = start_job(session, shares, job, explain=False)
     if len(plan) < len(placed) or max(gone_s.values()) + _pull_s(session, plan) >= pulled_s:
-        return ()
-    return plan
+        return (), 0
+    return plan, min(gone_s.values())
 
 
 def _pull_s(session: Session, placed: Sequence[Assignment]) -> float:

@@ -9,14 +9,17 @@ until then it yields only to a job that puts its evictions to use.
 """
 
 from collections import defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterable, Iterator, Sequence
 from copy import copy
+from math import inf
 from typing import Final, NamedTuple, Self
 
 from msgspec.structs import replace
 
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_scheduler.allocate import allocate_job, missing_pods
+from springtide.engine.gang_scheduler.queues import QueueShares
+from springtide.engine.gang_scheduler.result import CycleResult
 from springtide.engine.gang_scheduler.services import is_replica, runs_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.victims import Victim, tasks_of
@@ -31,6 +34,7 @@ from springtide.model.gang_job import (
     WaitReason,
 )
 from springtide.model.pod import Pod
+from springtide.model.room_claim import ClaimReason, RoomClaim
 
 NEAR_S: Final = 120
 """A pod whose deadline is so near is worth waiting for: victims would need a grace period too."""
@@ -47,18 +51,22 @@ class _Evicted(NamedTuple):
     node: str
 
 
+class _Leaving(NamedTuple):
+    node: str
+    until_s: float
+
+
 class Reservations:
     """`plans` are the reserved placements by job, and `evictions` their victims by uid.
 
-    `leaving` has the uids of pods that are expected to free their capacity. `since_s` also has
-    those that are overdue or may stay for long. Kueue or an earlier leader has evicted the
-    `inherited_victims`.
+    `leaving` has, by uid, the pods that are expected to free their capacity. `since_s` also has those
+    that are overdue or may stay for long. Kueue or an earlier leader evicted the `inherited_victims`.
     """
 
     def __init__(self) -> None:
         self.plans: dict[str, tuple[Assignment, ...]] = {}
         self.evictions: dict[str, Eviction] = {}
-        self.leaving: list[str] = []
+        self.leaving: dict[str, _Leaving] = {}
         self.since_s: dict[str, float] = {}
         self._broken: set[str] = set()
         self.inherited_victims: set[str] = set()
@@ -71,12 +79,12 @@ class Reservations:
         other._evicted_for = {key: set(items) for key, items in self._evicted_for.items()}  # noqa: SLF001
         return other
 
-    def observe(self, session: Session) -> None:
-        """Begin a cycle: find the leaving pods, and repeat evictions that had no effect yet."""
-        now_s, timeout_s = session.now_s, session.config.reservation_s
+    def observe(self, session: Session, result: CycleResult) -> None:
+        """Find the leaving pods, and repeat evictions that had no effect yet."""
+        clock, now_s, timeout_s = session.clock, session.now_s, session.config.reservation_s
         self._inherit_evictions(session)
         self._cancel_needless(session)
-        before, self.since_s, self.leaving = self.since_s, {}, []
+        before, self.since_s, self.leaving = self.since_s, {}, {}
         self._inherit_victims(session)
         self._yield_to_lost_ranks(session)
         updated = _updated_jobs(session)
@@ -88,25 +96,24 @@ class Reservations:
                 until_s = self._awaited_until_s(
                     session, task.pod, is_updated=job.key in updated, is_calm=is_calm
                 )
-                if now_s < until_s:
-                    self.leaving.append(uid)
-                    session.wake_at(until_s)
+                if clock.is_before(until_s):
+                    self.leaving[uid] = _Leaving(task.pod.node_name, until_s)
             for task in job.running if self.evictions else ():
                 uid = task.pod.uid
                 # A pod that could not be evicted is left alone for another timeout.
-                if uid not in self.evictions or now_s - before[uid] >= 2 * timeout_s:
+                if uid not in self.evictions or not clock.is_before(before[uid] + 2 * timeout_s):
                     continue
                 self.since_s[uid] = before[uid]
-                if now_s - before[uid] < timeout_s:
-                    self.leaving.append(uid)
-                    self.evict(session, replace(self.evictions[uid], job=job.key, task=task))
+                if clock.is_before(before[uid] + timeout_s):
+                    self.evict(
+                        session, replace(self.evictions[uid], job=job.key, task=task), result
+                    )
         for gone in session.input.gone_pods:
             # Kubernetes deallocates claims at once, but its controller may be restarting.
             ended_s = session.history.ended_s[gone.uid]
             self.since_s.setdefault(gone.uid, before.get(gone.uid, ended_s))
-            if now_s < ended_s + timeout_s:
-                self.leaving.append(gone.uid)
-                session.wake_at(ended_s + timeout_s)
+            if clock.is_before(ended_s + timeout_s):
+                self.leaving[gone.uid] = _Leaving(gone.node, ended_s + timeout_s)
         self.evictions = {uid: e for uid, e in self.evictions.items() if uid in self.since_s}
         self.inherited_victims.intersection_update(self.since_s)
 
@@ -118,7 +125,8 @@ class Reservations:
         deadline_s = parse_timestamp(pod.deleted)
         is_victim = pod.uid in self.evictions or pod.uid in self.inherited_victims
         # An update stops an old pod to make room for a new one, which should evict no gang instead.
-        if is_victim or (is_updated and is_calm) or deadline_s - session.now_s <= NEAR_S:
+        is_awaited = is_victim or (is_updated and is_calm)
+        if is_awaited or not session.clock.is_before(deadline_s - NEAR_S):
             return max(since_s + timeout_s, deadline_s + min(_CLEANUP_S, timeout_s))
         # A service that lacks replicas may be given this room too, and cannot wait for a long drain.
         if is_updated:
@@ -156,17 +164,18 @@ class Reservations:
             if is_awaited or (record and record.is_inherited):
                 self.inherited_victims.update(task.pod.uid for task in job.terminating)
 
-    def evict(self, session: Session, eviction: Eviction) -> None:
+    def evict(self, session: Session, eviction: Eviction, result: CycleResult) -> None:
         """Evict a pod. Its job starts no pods while this one counts towards its minimum."""
         uid = eviction.task.pod.uid
         self.evictions[uid] = eviction
-        self.since_s.setdefault(uid, session.now_s)
-        session.evictions.append(eviction)
+        until_s = self.since_s.setdefault(uid, session.now_s) + session.config.reservation_s
+        self.leaving[uid] = _Leaving(eviction.task.pod.node_name, until_s)
+        result.evictions.append(eviction)
         job = session.jobs[eviction.job]
         preemptor = session.jobs.get(eviction.preemptor) or Job(key=eviction.preemptor)
         session.history.evicted.note(job, preemptor, session.now_s)
         if job.pending:
-            session.waiting[eviction.job] = Waiting(WaitReason.RESTARTING, eviction.message)
+            result.waiting[eviction.job] = Waiting(WaitReason.RESTARTING, eviction.message)
 
     def reserve(
         self, job: Job, plan: Sequence[Assignment], released: Sequence[tuple[Job, Task]]
@@ -221,6 +230,30 @@ class Reservations:
                 return True
         return False
 
+    @property
+    def preemptors(self) -> set[str]:
+        """Return the keys of the jobs whose victims have yet to leave."""
+        return {eviction.preemptor for eviction in self.evictions.values()}
+
+    def victims_by_node(self, jobs: Iterable[Job]) -> dict[str, set[str]]:
+        """Return the keys of the jobs whose evicted pods are leaving each node."""
+        victims = defaultdict(set)
+        for eviction in self.evictions.values():
+            victims[eviction.task.pod.node_name].add(eviction.job)
+        for job in jobs if self.inherited_victims else ():
+            for task in job.terminating:
+                if task.pod.uid in self.inherited_victims:
+                    victims[task.pod.node_name].add(job.key)
+        return victims
+
+    def claims(self, _: Session) -> Iterator[RoomClaim]:
+        """Yield a claim for each reservation, which lasts while pods on its nodes are awaited."""
+        last_s = dict(sorted(self.leaving.values()))
+        for key, plan in self.plans.items():
+            nodes = frozenset(item.node for item in plan)
+            until_s = max((last_s[node] for node in nodes if node in last_s), default=inf)
+            yield RoomClaim(holder=key, reason=ClaimReason.PREEMPTION, nodes=nodes, until_s=until_s)
+
     def cancel(self, key: str) -> None:
         """End the reservation of a job."""
         del self.plans[key], self._evicted_for[key]
@@ -263,8 +296,34 @@ class Reservations:
                     if not isinstance(plan, Waiting):
                         self.reserve(job, plan, ())
 
-    def restore(self, session: Session, jobs: Sequence[Job]) -> None:
-        """Assign the reserved pods whose capacity is free, and hold it for the others."""
+    def restore(self, session: Session, shares: QueueShares, jobs: Sequence[Job]) -> None:
+        """Assign the reserved pods whose room is free, and occupy the room of the others.
+
+        Their queues pay for these pods, and for those that are being bound.
+        """
+        self._replay_plans(session, jobs)
+        for job in jobs:
+            if job.key in self.plans:
+                self._start_early(session, job)
+            if (rest := unplaced(session, job)) is not job:
+                shares.charge(job, rest.running[len(job.running) :])
+
+    def _start_early(self, session: Session, job: Job) -> None:
+        """Trade a reservation for room that is free now, unless fewer ranks would return."""
+        plan = self.plans[job.key]
+        session.fork()
+        for item in plan:
+            session.release(item.task.pod.uid)
+        tasks = sorted((item.task for item in plan), key=lambda task: task.rank)
+        reserved = replace(unplaced(session, job), pending=tuple(tasks))
+        immediate = allocate_job(session, reserved, explain=False)
+        if isinstance(immediate, Waiting) or quality(immediate) < quality(plan):
+            session.revert()
+        else:
+            session.commit()
+            self.cancel(job.key)
+
+    def _replay_plans(self, session: Session, jobs: Sequence[Job]) -> None:
         by_key = {job.key: job for job in jobs}
         plans = [(by_key[key], plan) for key, plan in self.plans.items() if key in by_key]
         evicted_for, self._evicted_for, self.plans = self._evicted_for, {}, {}
@@ -276,12 +335,17 @@ class Reservations:
             for uid in self.leaving:
                 session.release(uid)
             for job, plan in plans:
-                if held := replay(session, unplaced(session, job), plan):
-                    self.plans[job.key] = held
+                if reserved := replay(session, unplaced(session, job), plan):
+                    self.plans[job.key] = reserved
                     self._evicted_for[job.key] = evicted_for[job.key]
         for plan in self.plans.values():
             for assignment in plan:
-                session.hold(assignment)
+                session.assume(assignment)
+
+
+def quality(placed: Sequence[Assignment]) -> tuple[int, int]:
+    """Return a key that is greater for more pods, then for more ranks that return."""
+    return len(placed), -sum(item.miss is not None for item in placed)
 
 
 def _stops_together(job: Job) -> bool:

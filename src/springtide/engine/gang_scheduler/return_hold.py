@@ -1,4 +1,4 @@
-"""Tells of the previous nodes for which a gang waits, and ends a hold that it cannot use."""
+"""Publishes the previous nodes for which evicted gangs wait, and ends a useless `return-hold`."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final
@@ -16,26 +16,29 @@ from springtide.engine.gang_scheduler.queues import (
     requested,
     share_resource,
 )
+from springtide.engine.gang_scheduler.reservations import unplaced
 from springtide.engine.gang_scheduler.services import is_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang import PROMISED_REASONS
-from springtide.model.gang_job import (
-    NODE_SHORTAGES,
-    GangConfig,
-    Job,
-    Task,
-    Waiting,
-    WaitReason,
-    after_eviction,
-)
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import NODE_SHORTAGES, Job, Task, Waiting, WaitReason, after_eviction
+from springtide.model.room_claim import RoomClaim
 from springtide.model.workload_record import Home
 
 UNUSABLE_S_MAX: Final = 30
-"""A hold outlasts a short obstacle, such as a gate that is about to be removed."""
+"""A `return-hold` outlasts a short obstacle, such as a gate that is about to be removed."""
 
 
-class UnusableHolds:
-    """Ends the hold of a gang that has its pods, and would not start even on an empty home.
+def home_claims(session: Session) -> Iterator[RoomClaim]:
+    """Yield the claims of the evicted gangs: those of `return-hold`, and those of their turns."""
+    for home in session.history.evicted.homes.values():
+        session.clock.wake_at(home.absent_until_s)
+        if home.is_held or home.preemption.places:
+            yield home.claim
+
+
+class UnusableReturnHolds:
+    """Ends the `return-hold` of a gang that has its pods, and would not start even on an empty home.
 
     The end is final, because other jobs then take the nodes, and the gang must not wait for those.
     """
@@ -43,20 +46,22 @@ class UnusableHolds:
     def __init__(self) -> None:
         self._since_s: dict[str, float] = {}
 
-    def update(self, session: Session, shares: QueueShares) -> None:
-        """End a cycle. The nodes are free from the next one on."""
+    def release(
+        self, session: Session, shares: QueueShares, waiting: Mapping[str, Waiting]
+    ) -> None:
+        """End the holds that have been unusable for too long. The next cycle frees their nodes."""
         before, self._since_s, evicted = self._since_s, {}, session.history.evicted
-        for key in evicted.holding:
+        for key in evicted.return_holds:
             job = session.jobs.get(key)
-            if job is None or _may_return(session, shares, job):
+            if job is None or _may_return(session, shares, job, waiting.get(key)):
                 continue
             since_s = self._since_s[key] = before.get(key, session.now_s)
-            session.wake_at(since_s + UNUSABLE_S_MAX)
-            if session.now_s >= since_s + UNUSABLE_S_MAX:
+            if not session.clock.is_before(since_s + UNUSABLE_S_MAX):
+                session.clock.wake_soon()
                 evicted.homes[key].preemption.is_released = True
 
 
-def _may_return(session: Session, shares: QueueShares, job: Job) -> bool:
+def _may_return(session: Session, shares: QueueShares, job: Job, waiting: Waiting | None) -> bool:
     # `ABSENT_S_MAX` limits the wait for its pods.
     if job.running or len(job.tasks) + job.succeeded < job.minimum:
         return True
@@ -67,7 +72,6 @@ def _may_return(session: Session, shares: QueueShares, job: Job) -> bool:
     rows = session.preference(job).rows
     _, busy = _free_and_busy(session, job, _with_usable_node(session, job))
     if not busy:
-        waiting = session.waiting.get(job.key)
         return waiting is not None and waiting.reason in PROMISED_REASONS
     busy_rows = {rows[task.rank] for task in busy}
     in_the_way = _removable(session, busy_rows)
@@ -127,23 +131,36 @@ def _free_and_busy(
     return free, busy
 
 
-def nominate_previous_nodes(session: Session, job: Job) -> None:
-    """Nominate a waiting gang, and report the hold if a new node would not start it either."""
+def nominate_previous_nodes(session: Session, waiting: dict[str, Waiting]) -> dict[str, str]:
+    """Return the previous node of each pod that waits for it, by uid.
+
+    If a new node would not start a gang either, its reason in `waiting` becomes `return-hold`.
+    """
+    nominations: dict[str, str] = {}
+    for key, why in waiting.items():
+        has_hold = key in session.history.evicted.return_holds
+        is_returning = has_hold and why.reason is not WaitReason.PREEMPTION
+        if is_returning or why.reason is WaitReason.RETURN_WAIT:
+            nominations |= _previous_nodes(session, unplaced(session, session.jobs[key]), waiting)
+    return nominations
+
+
+def _previous_nodes(session: Session, job: Job, waiting: dict[str, Waiting]) -> dict[str, str]:
     rows, names = session.preference(job).rows, session.ledger.names
     tasks = [task for task in job.pending if task.rank in rows]
     problem = validate_job(session, job)
-    if problem and problem.reason is WaitReason.INVALID:
-        return
+    if not job.pending or (problem and problem.reason is WaitReason.INVALID):
+        return {}
     if problem is None:
         tasks = _with_usable_node(session, job)
-    if session.waiting[job.key].reason in NODE_SHORTAGES:
+    if waiting[job.key].reason in NODE_SHORTAGES:
         free, busy = _free_and_busy(session, job, tasks)
         if exceeds_tolerance(session.config, len(busy), len(job.pending)):
             home = session.history.evicted.homes[job.key]
-            session.waiting[job.key] = held_for_return(home, (names[rows[t.rank]] for t in busy))
+            waiting[job.key] = held_for_return(home, (names[rows[t.rank]] for t in busy))
         else:
             tasks = free  # The others may move, and stock autoscalers pass over nominated pods.
-    session.nominations |= {task.pod.uid: names[rows[task.rank]] for task in tasks}
+    return {task.pod.uid: names[rows[task.rank]] for task in tasks}
 
 
 def absent_jobs(
@@ -160,6 +177,6 @@ def absent_jobs(
             waiting = held_for_return(home, busy)
         elif home.is_held and home.nodes:
             nodes = join_truncated(sorted(set(home.nodes.values())))
-            note = f"return-hold keeps {nodes} until {home.expiry}"
+            note = f"return-hold keeps {nodes} until {home.claim.expiry}"
             waiting = Waiting(waiting.reason, f"{waiting.message}, and {note}")
         yield key, after_eviction(waiting, home.preemption.cause)

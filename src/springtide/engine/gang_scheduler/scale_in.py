@@ -5,12 +5,12 @@ because a job in Kueue's queue has no pods.
 """
 
 from collections import defaultdict
-from collections.abc import Container, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Final
 
 from springtide.engine.gang_scheduler.services import asks_to_spread, is_replica
-from springtide.engine.gang_scheduler.session import Session
 from springtide.model.deletion_costs import has_own_cost
+from springtide.model.gang_job import Job
 from springtide.model.pod import Pod
 
 GANGS_MAX: Final = 16
@@ -21,11 +21,13 @@ _FILLS: Final = 4
 _TIES: Final = 13
 
 
-def deletion_costs(session: Session, wanted: Mapping[str, set[str]]) -> dict[str, int]:
-    """Return the costs by uid. `wanted` has the nodes that each waiting gang needs."""
+def deletion_costs(
+    jobs: Iterable[Job], wanted: Mapping[str, set[str]], return_holds: Container[str]
+) -> dict[str, int]:
+    """Return the costs by uid. `wanted` has the nodes that each waiting gang needs, by its key."""
     replicas: dict[str, list[Pod]] = defaultdict(list)
     pinned = set()
-    for job in session.jobs.values():
+    for job in jobs:
         pods = [task.pod for task in job.running if task.count]
         is_steered = _may_steer(pods, is_awaited=bool(wanted))
         for pod in pods:
@@ -35,7 +37,7 @@ def deletion_costs(session: Session, wanted: Mapping[str, set[str]]) -> dict[str
                 pinned.add(pod.node_name)
     costs: dict[str, int] = {}
     remaining = set(replicas)
-    for tier, nodes in _tiers(session, wanted, replicas, pinned):
+    for tier, nodes in _tiers(wanted, return_holds, replicas, pinned):
         for node, cost in _emptiest_first(sorted(nodes & remaining), replicas):
             for pod in replicas[node]:
                 costs[pod.uid] = _COST_MIN + tier * _FILLS * _TIES + cost
@@ -55,8 +57,8 @@ def _may_steer(pods: Sequence[Pod], *, is_awaited: bool) -> bool:
 
 
 def _tiers(
-    session: Session,
     wanted: Mapping[str, set[str]],
+    return_holds: Container[str],
     replicas: Mapping[str, Sequence[Pod]],
     pinned: Container[str],
 ) -> Iterator[tuple[int, set[str]]]:
@@ -64,7 +66,7 @@ def _tiers(
 
     def order(key: str) -> tuple[bool, float, int]:
         count = sum(len(replicas.get(node, ())) for node in wanted[key])
-        return key not in session.history.evicted.holding, count / max(len(wanted[key]), 1), count
+        return key not in return_holds, count / max(len(wanted[key]), 1), count
 
     # 1. Held homes, whose free nodes idle meanwhile. Then the gang with the fewest replicas in its
     #    way per node.

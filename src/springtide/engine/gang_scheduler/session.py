@@ -4,17 +4,18 @@ A session extends an `Overlay` with NPU chips, assignments and tentative cache e
 them together. Nodes are ledger rows, and none may be added while the session is open.
 """
 
-from collections.abc import Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import contextmanager
 from functools import cached_property, partial
-from math import inf
 from typing import NamedTuple, Protocol
 
 import numpy as np
+from msgspec.structs import replace
 
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.gang_planning.domain_index import DomainIndex
 from springtide.engine.gang_scheduler.candidates import CandidateCache, Candidates
+from springtide.engine.gang_scheduler.clock import CycleClock
 from springtide.engine.gang_scheduler.columns import NO_FIT
 from springtide.engine.gang_scheduler.contention import HomeRows, RowContention
 from springtide.engine.gang_scheduler.history import History
@@ -27,18 +28,8 @@ from springtide.engine.placement.result import holding_of
 from springtide.engine.placement.tables import ClassTables
 from springtide.engine.scheduler.scoring.image_locality import has_largest_image
 from springtide.model.columns import Bool, Float64, Rows
-from springtide.model.gang_job import (
-    NO_RANK,
-    Assignment,
-    Blocker,
-    Eviction,
-    GangConfig,
-    GangInput,
-    Job,
-    MissReason,
-    Task,
-    Waiting,
-)
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import NO_RANK, Assignment, GangInput, Job, MissReason, Task
 from springtide.model.ledger import Holding
 from springtide.model.npu import ChipGrant, free_mask
 from springtide.model.overlay import Overlay
@@ -102,7 +93,7 @@ class _Preferences:
 
 
 class Session:
-    """One cycle. `revert` restores `assignments`, but not the other decisions.
+    """The cluster as one cycle sees it, with the `assignments` that the cycle has made so far.
 
     The `successors` of moving replicas are not among the `jobs`. They evict nobody, are no victims,
     and do not count against their queue's share, or a real replica might be reclaimed for them.
@@ -130,14 +121,10 @@ class Session:
         self.classifier = classifier
         self.history = history
         self.now_s = now_s
+        self.clock = CycleClock(now_s)
         self.npu = [gang_input.npu_nodes.get(name) for name in ledger.names]
         self.assignments: dict[str, Assignment] = {}
-        self.held_ranks: dict[str, int] = {}
-        self.evictions: list[Eviction] = []
-        self.waiting: dict[str, Waiting] = {}
-        self.nominations: dict[str, str] = {}
-        self.blockers: dict[str, Blocker] = {}
-        self.due_s = inf
+        self.assumed_ranks: dict[str, int] = {}
         self._grants: list[dict[str, ChipGrant]] = [{} for _ in ledger.names]
         for uid, grant in gang_input.grants.items():
             if (holding := ledger.holdings.get(uid)) is not None:
@@ -153,10 +140,6 @@ class Session:
         self._undo: list[Callable[[], object]] = []
         self._marks: list[int] = []
         self._outside: Bool | None = None
-
-    def wake_at(self, at_s: float) -> None:
-        """Ask for a cycle at this time, even if nothing changes."""
-        self.due_s = min(self.due_s, at_s)
 
     def policy(self, job: Job) -> GangPolicy:
         """Return a job's policy, or raise `InvalidJobError`."""
@@ -309,23 +292,19 @@ class Session:
             previous_node=previous,
             miss=None if previous in {"", node} else self._miss(task, row, preference, candidates),
         )
-        self.hold(assignment)
+        self.assume(assignment)
         self._assign(job.owner, assignment)
         self._undo.append(partial(self._unassign, job.owner, assignment))
         return assignment
 
-    def hold(self, assignment: Assignment) -> None:
-        """Occupy an assignment's capacity without checks, even if another pod still holds it."""
+    def assume(self, assignment: Assignment) -> None:
+        """Occupy an assignment's capacity without checks, even if another pod is still there."""
         self.occupy(assignment.holding, assignment.grant)
         task = assignment.task
         if is_replica(task.pod):
-            earlier = self.held_ranks.get(task.pod.uid, task.rank)
-            self.held_ranks[task.pod.uid] = task.rank
-            self.on_revert(partial(self.held_ranks.__setitem__, task.pod.uid, earlier))
-
-    def nominate(self, plan: Iterable[Assignment]) -> None:
-        """Publish the places that pods wait for."""
-        self.nominations |= {item.task.pod.uid: item.node for item in plan}
+            earlier = self.assumed_ranks.get(task.pod.uid, task.rank)
+            self.assumed_ranks[task.pod.uid] = task.rank
+            self.on_revert(partial(self.assumed_ranks.__setitem__, task.pod.uid, earlier))
 
     def inherited_nodes(self, job: Job, reason: str) -> frozenset[str]:
         """Return the nodes to which an earlier leader nominated pods that wait for this reason."""
@@ -343,8 +322,16 @@ class Session:
         """Call a function if the innermost transaction, or one around it, is reverted."""
         self._undo.append(undo)
 
-    def hold_gone_pods(self) -> None:
-        """Let the pods that are gone hold their claims again, so that `release` can free them."""
+    def occupy_unlisted(self) -> None:
+        """Occupy the room that the ledger lacks: that of the input's gone and assumed pods."""
+        self._occupy_gone_pods()
+        for item in self.input.assumed:
+            row = self.ledger.rows.get(item.node)
+            if row is not None and self.row_of(item.task) is None:
+                self.assume(replace(item, holding=replace(item.holding, row=row)))
+
+    def _occupy_gone_pods(self) -> None:
+        """Give the gone pods their ResourceClaims again, so that `release` can free those."""
         kept, rows = self.ledger.held_claims.kept, self.ledger.rows
         if not (self.input.gone_pods and self.ledger.count):
             return
@@ -352,8 +339,8 @@ class Session:
             claims = tuple(HeldClaim(key, kept[key]) for key in pod.claims)
             # Any row will do for devices that several nodes can reach.
             self.occupy(Holding(uid=pod.uid, row=rows.get(pod.node, 0), device_claims=claims))
-        held = {key for pod in self.input.gone_pods for key in pod.claims}
-        self._overlay.keep_claims({key: item for key, item in kept.items() if key not in held})
+        given = {key for pod in self.input.gone_pods for key in pod.claims}
+        self._overlay.keep_claims({key: item for key, item in kept.items() if key not in given})
 
     def release(self, uid: str, *, keeps_claims: bool = False) -> None:
         """Free the capacity that a pod holds, if any, and withdraw its assignment."""

@@ -1,20 +1,21 @@
 """Stops later jobs from overtaking one that has lacked capacity for `starvation-timeout`.
 
-A starved job holds the emptiest nodes on which it would fit once their jobs have ended, and its
-request within its queue's limit. Held nodes only get emptier, so the choice is stable.
+A starved job claims the emptiest nodes on which it would fit once their jobs have ended, and its
+request within its queue's limit. Claimed nodes only get emptier, so the choice is stable.
 
 A queue drains the nodes of one job at a time in each pool. The pods of Deployments and StatefulSets
 are not expected to end, and jobs of a higher priority in the same queue are not waited for. Older
-jobs, the replacements of a running gang and later pods within its `minResources` ignore a hold.
-Other jobs that are not kept off the held nodes use them last.
+jobs, the replacements of a running gang and later pods within its `minResources` ignore the claim.
+Other jobs that are not barred from the claimed nodes use those nodes last.
 """
 
 from bisect import bisect_left
 from collections import defaultdict
-from collections.abc import Hashable, Iterator, Mapping, Sequence
+from collections.abc import Hashable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from functools import cache, partial
 from heapq import merge
+from math import inf
 from typing import Final
 
 import msgspec
@@ -32,16 +33,17 @@ from springtide.engine.gang_scheduler.queues import (
 from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang import GANG_SCHEDULER
-from springtide.model.gang_job import Job, Task, WaitReason
+from springtide.model.gang_job import Job, Task, Waiting, WaitReason
 from springtide.model.pod import UNSCHEDULABLE
+from springtide.model.room_claim import ClaimReason, RoomClaim
 
 WAITING_TIME: Final = "volcano.sh/sla-waiting-time"
 _RECHECK_S: Final = 30.0
 _CHECKS_PER_CYCLE_MAX: Final = 8
 
 
-class Hold(msgspec.Struct, frozen=True):
-    """What is held for a starved job. If it `is_entitled`, it fits its queue's fair share.
+class StarvedJob(msgspec.Struct, frozen=True):
+    """A job and the nodes that it claims. If it `is_entitled`, it fits its queue's fair share.
 
     `places` has the node of each pod, by uid.
     """
@@ -52,98 +54,112 @@ class Hold(msgspec.Struct, frozen=True):
     places: Mapping[str, str] = {}
 
     @property
-    def exclusion(self) -> tuple[frozenset[str], str]:
-        """Return the entry of `Job.excluded` for other jobs."""
-        return self.nodes, f"reserved for the starved job {self.job.key}"
+    def claim(self) -> RoomClaim:
+        return RoomClaim(holder=self.job.key, reason=ClaimReason.STARVATION, nodes=self.nodes)
 
 
 class Starvation:
-    """`holds` are by job, in the order in which they take precedence."""
+    """`jobs` are the starved jobs that have a claim, by key, in the order of their precedence."""
 
     def __init__(self) -> None:
-        self.holds: dict[str, Hold] = {}
+        self.jobs: dict[str, StarvedJob] = {}
         self._blocked_s: dict[str, float] = {}
         self._checked_s: dict[str, float] = {}
 
     def observe(self, pending: Sequence[Job]) -> None:
-        """Begin a cycle: drop the holds of jobs that no longer wait."""
-        jobs = {job.key: job for job in pending} if self.holds else {}
-        self.holds = {k: replace(h, job=jobs[k]) for k, h in self.holds.items() if k in jobs}
+        """Drop the claims of the jobs that are no longer pending."""
+        jobs = {job.key: job for job in pending} if self.jobs else {}
+        self.jobs = {k: replace(s, job=jobs[k]) for k, s in self.jobs.items() if k in jobs}
 
     def inherit(self, session: Session, shares: QueueShares, jobs: Sequence[Job]) -> None:
-        """Take over an earlier leader's holds. `update` chooses their nodes again."""
+        """Take over an earlier leader's claims. `update` chooses their nodes again."""
         for job in jobs:
             nodes = session.inherited_nodes(job, UNSCHEDULABLE)
             if (
                 nodes
-                and job.key not in session.history.evicted.holding
+                and job.key not in session.history.evicted.return_holds
                 and _timeout_s(session, job)
             ):
-                self.holds[job.key] = Hold(job, nodes, not shares.order(job)[0])
+                self.jobs[job.key] = StarvedJob(job, nodes, not shares.order(job)[0])
                 self._blocked_s[job.key] = session.now_s - _timeout_s(session, job)
 
-    def nominate(self, session: Session) -> None:
-        """Publish the holds on nodes with free room.
+    def claims(self, _: Session) -> list[RoomClaim]:
+        return [starved.claim for starved in self.jobs.values()]
+
+    def nominations(self, session: Session) -> dict[str, str]:
+        """Return, by the uid of a starved pod, the claimed nodes that have free room.
 
         A full node needs no protection, and stock autoscalers add no node for a nominated pod.
         Neither does ours, unless it knows the pod's scheduler by its name.
         """
-        for hold in self.holds.values():
-            job, rows = hold.job, session.ledger.rows
+        nominations = {}
+        for starved in self.jobs.values():
+            job, rows = starved.job, session.ledger.rows
             if job.pending[0].pod.spec.scheduler_name != GANG_SCHEDULER:
                 continue
             free = free_by_row(session, share_resource(job), is_accelerator=bool(job.resource))
-            for uid, node in hold.places.items():
+            for uid, node in starved.places.items():
                 if node in rows and free[rows[node]] > 0:
-                    session.nominations.setdefault(uid, node)
+                    nominations[uid] = node
+        return nominations
 
     def against(
         self, session: Session, shares: QueueShares, job: Job
-    ) -> tuple[list[Hold], list[Hold]]:
-        """Return the holds that bind a job, and those that it only avoids if it can."""
-        binding: list[Hold] = []
-        advisory: list[Hold] = []
+    ) -> tuple[list[StarvedJob], list[StarvedJob]]:
+        """Return the starved jobs whose nodes a job must avoid, and those that it avoids if it can."""
+        binding: list[StarvedJob] = []
+        advisory: list[StarvedJob] = []
         # A running gang must still get its replacements, and a leader its workers, or it never ends.
         is_exempt = job.running and (job.minimum > 1 or unused_minimum(job))
-        for key, hold in () if is_exempt else self.holds.items():
+        for key, starved in () if is_exempt else self.jobs.items():
             if key == job.key:
                 break
-            if hold.job.queue != job.queue or hold.job.sort_key < job.sort_key:
-                rest = _without_home(session, hold, job)
-                (binding if _binds(shares, hold, job) else advisory).append(rest)
+            if starved.job.queue != job.queue or starved.job.sort_key < job.sort_key:
+                rest = _without_home(session, starved, job)
+                (binding if _binds(shares, starved, job) else advisory).append(rest)
         return binding, advisory
 
-    def update(self, session: Session, shares: QueueShares, waiting: Sequence[Job]) -> None:
-        """Renew the holds after allocation. `waiting` are the jobs that lack capacity."""
+    def update(
+        self,
+        session: Session,
+        shares: QueueShares,
+        lacking: Sequence[Job],
+        waiting: Mapping[str, Waiting],
+    ) -> None:
+        """Renew the claims after allocation, which found no room for the `lacking` jobs."""
         now_s, served = session.now_s, {item.job for item in session.assignments.values()}
         blocked = [
             job
-            for job in waiting
+            for job in lacking
             if job.key not in served and (job.minimum == 1 or len(job.running) < job.minimum)
         ]
         self._blocked_s = {job.key: self._blocked_s.get(job.key, now_s) for job in blocked}
-        before, checked_s, checks = self.holds, self._checked_s, 0
-        self.holds, self._checked_s = {}, {}
+        before, checked_s, checks = self.jobs, self._checked_s, 0
+        self.jobs, self._checked_s = {}, {}
         for job in self._starved(session, blocked):
             binding, _ = self.against(session, shares, job)
-            if any(_is_ahead(session, hold, job) for hold in binding):
+            if any(_is_ahead(session, starved, job) for starved in binding):
                 continue
-            hold, at_s = before.get(job.key), checked_s.get(job.key)
+            starved, at_s = before.get(job.key), checked_s.get(job.key)
             is_due = at_s is None or now_s - at_s >= min(_RECHECK_S, _timeout_s(session, job))
             if is_due and checks < _CHECKS_PER_CYCLE_MAX:
-                hold, at_s, checks = _choose(session, shares, job, binding), now_s, checks + 1
-            if at_s is not None:
+                starved = _choose(session, shares, job, binding, waiting[job.key].reason)
+                at_s, checks = now_s, checks + 1
+            if at_s is None:
+                session.clock.wake_soon()
+            else:
                 self._checked_s[job.key] = at_s
-            if hold is not None:
-                self.holds[job.key] = hold
+            if starved is not None:
+                self.jobs[job.key] = starved
 
     def _starved(self, session: Session, blocked: Sequence[Job]) -> Iterator[Job]:
         """Return the first starved job of each kind: by rank in a queue, by waiting time across."""
-        starved = [
-            job
-            for job in blocked
-            if 0 < _timeout_s(session, job) <= session.now_s - self._blocked_s[job.key]
-        ]
+        starved = []
+        for job in blocked:
+            timeout_s, since_s = _timeout_s(session, job), self._blocked_s[job.key]
+            # A report that lacks the timeout takes an inherited claim to be infinitely old.
+            if timeout_s and (since_s == -inf or not session.clock.is_before(since_s + timeout_s)):
+                starved.append(job)
         queues: dict[str, dict[Hashable, Job]] = defaultdict(dict)
         for job in sorted(starved, key=lambda job: job.sort_key):
             kind = job.priority, len(next_tasks(job)), session.evaluate(job, job.pending[-1])
@@ -153,25 +169,26 @@ class Starvation:
 
 
 @contextmanager
-def behind(shares: QueueShares, job: Job, holds: Sequence[Hold]) -> Iterator[Job]:
-    """Yield the job barred from the held nodes, and from their jobs' part of the queue's limit."""
-    for hold in holds:
-        shares.promise(hold.job)
-    yield barred(job, holds)
-    for hold in holds:
-        shares.promise(hold.job, -1)
+def behind(shares: QueueShares, job: Job, ahead: Sequence[StarvedJob]) -> Iterator[Job]:
+    """Yield the job barred from the starved jobs' nodes, and from their part of the queue's limit."""
+    for starved in ahead:
+        shares.promise(starved.job)
+    yield barred(job, ahead)
+    for starved in ahead:
+        shares.promise(starved.job, -1)
 
 
-def barred(job: Job, holds: Sequence[Hold]) -> Job:
-    """Return the job without the use of the held nodes."""
-    held = [hold.exclusion for hold in holds if hold.nodes]
-    return replace(job, excluded=(*job.excluded, *held)) if held else job
+def barred(job: Job, ahead: Iterable[StarvedJob]) -> Job:
+    """Return the job without the use of the nodes that these starved jobs claim."""
+    return job.behind([starved.claim for starved in ahead])
 
 
-def _without_home(session: Session, hold: Hold, job: Job) -> Hold:
-    """No hold bars an evicted gang from its own nodes."""
+def _without_home(session: Session, starved: StarvedJob, job: Job) -> StarvedJob:
+    """Return a claim as it applies to a job: no claim bars an evicted gang from its own nodes."""
     home = session.history.evicted.homes.get(job.key) if job.minimum > 1 else None
-    return replace(hold, nodes=hold.nodes.difference(home.nodes.values())) if home else hold
+    return (
+        replace(starved, nodes=starved.nodes.difference(home.nodes.values())) if home else starved
+    )
 
 
 def _timeout_s(session: Session, job: Job) -> float:
@@ -179,31 +196,31 @@ def _timeout_s(session: Session, job: Job) -> float:
     return session.config.starvation_s if text is None else duration_s(text)
 
 
-def _binds(shares: QueueShares, hold: Hold, job: Job) -> bool:
-    starved, resource = hold.job, share_resource(job)
-    if resource != share_resource(starved):
+def _binds(shares: QueueShares, starved: StarvedJob, job: Job) -> bool:
+    if share_resource(job) != share_resource(starved.job):
         return False
-    if job.queue == starved.queue:
+    if job.queue == starved.job.queue:
         return True
-    if shares.outranks(job, starved):
+    if shares.outranks(job, starved.job):
         return False
-    own, other = (shares.by_name[name].queue.priority for name in (job.queue, starved.queue))
-    return hold.is_entitled and own <= other and not shares.fits_quota(job)
+    own, other = (shares.by_name[name].queue.priority for name in (job.queue, starved.job.queue))
+    return starved.is_entitled and own <= other and not shares.fits_quota(job)
 
 
-def _is_ahead(session: Session, hold: Hold, job: Job) -> bool:
+def _is_ahead(session: Session, starved: StarvedJob, job: Job) -> bool:
     """Return whether a job has to wait its turn: a queue drains one job's nodes at a time."""
-    if hold.job.queue != job.queue:
+    if starved.job.queue != job.queue:
         return False
     kind, rows = session.evaluate(job, job.pending[-1]), session.ledger.rows
-    return not hold.nodes or any(
-        name in rows and not kind.is_excluded(rows[name]) for name in hold.nodes
+    return not starved.nodes or any(
+        name in rows and not kind.is_excluded(rows[name]) for name in starved.nodes
     )
 
 
-def _choose(session: Session, shares: QueueShares, job: Job, ahead: Sequence[Hold]) -> Hold | None:
-    """Return what a job must hold, or None if it would not fit even after the other jobs."""
-    is_limited = session.waiting[job.key].reason is WaitReason.QUEUE
+def _choose(
+    session: Session, shares: QueueShares, job: Job, ahead: Sequence[StarvedJob], reason: WaitReason
+) -> StarvedJob | None:
+    """Return what a job must claim, or None if it would not fit even after the other jobs."""
     job = barred(replace(job, pending=job.pending[:1]) if job.minimum == 1 else job, ahead)
     free = free_by_row(session, share_resource(job), is_accelerator=bool(job.resource)).tolist()
     ending: dict[int, list[Task]] = defaultdict(list)
@@ -228,11 +245,11 @@ def _choose(session: Session, shares: QueueShares, job: Job, ahead: Sequence[Hol
         if not places_after(len(rows)):
             return None
         is_entitled = not shares.order(job)[0]
-        if is_limited:
-            return Hold(job, frozenset(), is_entitled)
+        if reason is WaitReason.QUEUE:
+            return StarvedJob(job, frozenset(), is_entitled)
         count = bisect_left(range(len(rows)), 1, key=lambda n: bool(places_after(n)))
         places = places_after(count)
-        return Hold(job, frozenset(places.values()), is_entitled, places)
+        return StarvedJob(job, frozenset(places.values()), is_entitled, places)
 
 
 def _may_end(other: Job, starved: Job) -> bool:

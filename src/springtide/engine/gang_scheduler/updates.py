@@ -7,15 +7,14 @@ more if `maxUnavailable` is 0. The other pods are *surplus*: they get only room 
 """
 
 from collections import defaultdict
-from collections.abc import Container, Iterator, Sequence
+from collections.abc import Collection, Container, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.allocate import missing_pods
-from springtide.engine.gang_scheduler.reservations import Reservations
-from springtide.engine.gang_scheduler.session import Session
-from springtide.model.gang_job import Blocker, Job, Task, WaitReason
+from springtide.engine.gang_scheduler.clock import CycleClock
+from springtide.model.gang_job import Assignment, Blocker, GangInput, Job, Task, WaitReason
 from springtide.model.pod import Pod
 from springtide.model.update import SURGE_REMEDY, UpdateBounds
 from springtide.model.workload import HASH_LABEL
@@ -24,7 +23,8 @@ SURPLUS: Final = Blocker(
     "it evicts nothing, because it is a surge pod that the update does not need",
     "let the update go on, which frees the room of an old pod, or add a node",
 )
-UNDECIDED: Final = "it evicts nothing for now, because the Deployment of its update was not read"
+
+type _Plans = Mapping[str, Sequence[Assignment]]
 
 
 class _Revision(NamedTuple):
@@ -51,28 +51,33 @@ class Updates:
         self._unknown_since_s: dict[str, float] = {}
         self._surging: set[str] = set()
 
-    def observe(self, session: Session, reservations: Reservations) -> None:
-        """Begin a cycle: take the surplus pods out of the pending pods of the session's jobs."""
+    def set_aside_surplus(
+        self, jobs: dict[str, Job], gang_input: GangInput, reserved: _Plans, clock: CycleClock
+    ) -> None:
+        """Take the surplus pods out of the jobs' pending pods. `reserved` has preemptors' places."""
         before, self._unknown_since_s = self._unknown_since_s, {}
         self.surplus, self.undecided, self._surging = {}, set(), set()
-        for workload, jobs in _growing_deployments(session).items():
-            revisions = _revisions(jobs, _promised(session, reservations, jobs))
+        assumed = {item.task.pod.uid for item in gang_input.assumed}
+        for workload, replica_sets in _growing_deployments(jobs.values()).items():
+            revisions = _revisions(
+                replica_sets, _promised(replica_sets, gang_input, reserved) | assumed
+            )
             if len(revisions) <= 1:
                 continue
             waiting = [pod for revision in revisions for pod in revision.waiting]
-            bounds = session.input.update_bounds.get(workload)
+            bounds = gang_input.update_bounds.get(workload)
             if bounds is None:
                 for pod in waiting:
-                    since_s = self._unknown_since_s[pod.uid] = before.get(pod.uid, session.now_s)
-                    if session.now_s - since_s < session.config.reservation_s:
+                    since_s = self._unknown_since_s[pod.uid] = before.get(pod.uid, clock.now_s)
+                    if clock.is_before(since_s + gang_input.config.reservation_s):
                         self.undecided.add(pod.uid)
                 continue
             pods = len(waiting) + sum(len(revision.placed) for revision in revisions)
             if bounds.needs_surge and pods > bounds.replicas:
                 self._surging.add(workload)
             uids = {pod.uid for pod in _surplus_pods(revisions, bounds)}
-            for job in jobs:
-                self._set_aside(session, job, uids)
+            for job in replica_sets:
+                jobs[job.key] = self._without_surplus(job, uids)
 
     @property
     def surplus_uids(self) -> set[str]:
@@ -87,19 +92,19 @@ class Updates:
             f"because its maxUnavailable comes to 0. {SURGE_REMEDY}"
         )
 
-    def _set_aside(self, session: Session, job: Job, uids: Container[str]) -> None:
+    def _without_surplus(self, job: Job, uids: Container[str]) -> Job:
         # Replicas that form a gang start together or not at all.
         if job.minimum > 1 and missing_pods(job, ()):
-            return
+            return job
         if surplus := tuple([task for task in job.pending if task.pod.uid in uids]):
             self.surplus[job.key] = surplus
             needed = tuple([task for task in job.pending if task.pod.uid not in uids])
-            session.jobs[job.key] = replace(job, pending=needed)
+            return replace(job, pending=needed)
+        return job
 
 
-def _growing_deployments(session: Session) -> dict[str, list[Job]]:
+def _growing_deployments(jobs: Collection[Job]) -> dict[str, list[Job]]:
     """Return the jobs of each Deployment that has a pending pod."""
-    jobs = session.jobs.values()
     growing = {job.workload for job in jobs if job.pending and HASH_LABEL in job.labels}
     if not growing:
         return {}
@@ -110,15 +115,13 @@ def _growing_deployments(session: Session) -> dict[str, list[Job]]:
     return by_workload
 
 
-def _promised(session: Session, reservations: Reservations, jobs: Sequence[Job]) -> set[str]:
-    """Return the uids of the pending pods that are being bound, or for which room is reserved."""
+def _promised(jobs: Sequence[Job], gang_input: GangInput, reserved: _Plans) -> set[str]:
+    """Return the uids of the pending pods for which room is reserved."""
     uids: set[str] = set()
     for job in jobs:
-        uids.update(item.task.pod.uid for item in reservations.plans.get(job.key, ()))
+        uids.update(item.task.pod.uid for item in reserved.get(job.key, ()))
         for pod in (task.pod for task in job.pending):
-            is_nominated = pod.uid in session.input.nominations
-            is_inherited = is_nominated and pod.scheduled_reason == WaitReason.PREEMPTION
-            if is_inherited or pod.uid in session.ledger.holdings:
+            if pod.uid in gang_input.nominations and pod.scheduled_reason == WaitReason.PREEMPTION:
                 uids.add(pod.uid)
     return uids
 

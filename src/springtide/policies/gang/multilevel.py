@@ -7,12 +7,13 @@ from typing import Final
 
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.session import GangPolicy, Session
-from springtide.model.gang_job import GangConfig, Job, ResourceLevel
+from springtide.model.gang_config import GangConfig, ResourceLevel
+from springtide.model.gang_job import Job
 from springtide.policies.gang import packing
 from springtide.policies.gang.blocks import Level, Path
 from springtide.policies.gang.chips import WHOLE_NODE, WholeChips
 from springtide.policies.gang.topology import Arrangement, TopologyPolicy, workers_of
-from springtide.wire.ascend.values import invalid_value, parse_integer
+from springtide.wire.values import invalid_value, parse_integer
 
 LEVELS_ANNOTATION: Final = "huawei.com/affinity-config"
 _TREE_LABEL: Final = "huawei.com/topotree"

@@ -129,7 +129,7 @@ class _VacantRanks:
         self._contention = session.contention
         self._preference = preference
         self._taken = {
-            session.held_ranks.get(task.pod.uid, task.rank)
+            session.assumed_ranks.get(task.pod.uid, task.rank)
             for task in job.tasks
             if session.row_of(task) is not None or not _takes_any_rank(task)
         }

@@ -5,9 +5,11 @@ from typing import Final
 
 import msgspec
 
+from springtide.engine.gang_scheduler.cycle import GangScheduler, Purpose
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.session import GangPolicy, PolicyFactory
-from springtide.model.gang_job import GangConfig, Job
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import Job
 from springtide.model.npu import ASCEND_310, ASCEND_310P, ASCEND_950, CHIP_RESOURCES, NPU_CORE
 from springtide.policies.gang import chips
 from springtide.policies.gang.domains import DomainPolicy
@@ -105,6 +107,11 @@ _BY_ACCELERATOR_TYPE: Final = {
     "module-a3-16-super-pod": "chip2-node16-sp",
     "module-a3-8-super-pod": "chip2-node8-sp",
 }
+
+
+def build_scheduler(purpose: Purpose) -> GangScheduler:
+    """Return the gang scheduler, as `gang run`, `gang volcano`, simulations and reports all use it."""
+    return GangScheduler(policy_for, purpose)
 
 
 def policy_for(job: Job, config: GangConfig) -> GangPolicy:

@@ -11,14 +11,15 @@ import msgspec
 from springtide.base.selectors import MalformedSelectorError, compile_selector
 from springtide.engine.gang_scheduler.policy import InvalidJobError
 from springtide.engine.gang_scheduler.session import GangPolicy, Session
-from springtide.model.gang_job import GangConfig, Job
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import Job
 from springtide.model.npu import ASCEND_910, NpuNode
 from springtide.model.topology import UNKNOWN
 from springtide.policies.gang import packing
 from springtide.policies.gang.blocks import Level, Packing, Path
 from springtide.policies.gang.chips import Layout, WholeChips
 from springtide.policies.gang.topology import Arrangement, TopologyPolicy, workers_of
-from springtide.wire.ascend.values import parse_choice, parse_integer
+from springtide.wire.values import parse_choice, parse_integer
 
 _SERVICE_LABEL: Final = "inferserviceid"
 _SUPER_POD_LABEL: Final = "huawei.com/topotree.superpodid"

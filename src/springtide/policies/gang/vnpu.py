@@ -6,7 +6,8 @@ from typing import Final
 import msgspec
 
 from springtide.engine.gang_scheduler.policy import ChipFit, InvalidJobError
-from springtide.model.gang_job import GangConfig, Job
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import Job
 from springtide.model.npu import NPU_CORE, ChipGrant, NpuNode, chip_ids, free_mask
 
 _DOWNGRADE_PENALTY: Final = 2000

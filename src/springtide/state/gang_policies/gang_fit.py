@@ -13,11 +13,12 @@ from springtide.engine.gang_planning.tally import is_met, without
 from springtide.engine.gang_planning.target import ExistingNodes, trial
 from springtide.engine.gang_planning.topology import TopologySearch, describe_domains, no_room
 from springtide.model.gang import HELD_REASONS, Gang
+from springtide.model.gang_config import configures_gang_run
 from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
 from springtide.state.gangs.definition import with_excess_resources
 from springtide.state.reporting.sections import GangPlaces
-from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, configures_gang_run, names_policy
+from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, names_policy
 from springtide.wire.documents import DecodedInput
 
 if TYPE_CHECKING:

@@ -10,7 +10,8 @@ from msgspec.structs import replace
 from springtide.base.generations import GenerationCache
 from springtide.engine.placement.demand import Demands, accelerator_request
 from springtide.model.gang import GANG_SCHEDULER
-from springtide.model.gang_job import GangConfig, GangInput, Job
+from springtide.model.gang_config import GangConfig
+from springtide.model.gang_job import GangInput, Job
 from springtide.model.node import Node
 from springtide.model.npu import NPU_CORE, ChipGrant, NpuNode, chip_mask, free_mask
 from springtide.model.pod import Pod
@@ -21,7 +22,7 @@ from springtide.state.cluster_state import ClusterState
 from springtide.state.gang_evictions import is_volcano
 from springtide.state.gang_policies.fatal_evictions import VictimOwners
 from springtide.state.gang_policies.gang_jobs import collect_jobs
-from springtide.state.gang_policies.gang_settings import read_settings
+from springtide.state.gang_policies.gang_settings import SchedulerSettings, read_settings
 from springtide.state.gang_policies.gone_pods import find_gone_pods
 from springtide.state.gang_policies.scale_ups import read_scale_ups
 from springtide.state.gang_policies.volcano_settings import ignored_settings
@@ -49,7 +50,11 @@ def build_gang_input(
     config: GangConfig | None = None,
     scheduler_name: str = "",
 ) -> GangInput:
-    """Return the input of one cycle, as `GangInputBuilder.build`. Pods may be manifests."""
+    """Return the input of one cycle for a report. Its settings are `config`, or else the input's."""
+    problems: tuple[InputProblem, ...] = ()
+    if config is None:
+        settings = settings_of(decoded, state, scheduler_name)
+        config, problems = settings.config, settings.problems
     # Pending manifests are taken from the snapshot, where admission has filled in defaults.
     admitted = {pod.uid: pod for pod in state.snapshot.pending}
     pods = with_unique_uids([*decoded.pods, *decoded.manifests], [])
@@ -57,6 +62,7 @@ def build_gang_input(
     built = GangInputBuilder().build(decoded, state, config=config, scheduler_name=scheduler_name)
     return replace(
         built,
+        problems=(*problems, *built.problems),
         update_bounds=bounds_by_workload(decoded.workloads.values()),
         scale_ups=read_scale_ups(chain.from_iterable(decoded.events.values())),
         ends_job=VictimOwners.of_workloads(decoded.workloads).ends_job,
@@ -76,22 +82,13 @@ class GangInputBuilder:
         decoded: DecodedInput,
         state: ClusterState,
         *,
-        config: GangConfig | None = None,
+        config: GangConfig,
         scheduler_name: str = "",
     ) -> GangInput:
         """Return the jobs, NPU nodes and held chips of a cluster's stored pods.
 
-        `config` overrides the Volcano configuration in the input. With a `scheduler_name`, only
-        pods that name it form jobs; the chips of all pods count.
+        With a `scheduler_name`, only pods that name it form jobs; the chips of all pods count.
         """
-        problems: list[InputProblem] = []
-        if config is None:
-            settings = read_settings(
-                decoded.config_maps,
-                is_volcano=_has_volcano_settings(decoded, scheduler_name, state),
-            )
-            config = settings.config or GangConfig()
-            problems += settings.problems
         pods_by_node: dict[str, list[Pod]] = defaultdict(list)
         managed = []
         for pod in decoded.pods:
@@ -111,7 +108,7 @@ class GangInputBuilder:
             )
             for node in decoded.nodes
         ]
-        problems += [problem for entry in entries for problem in entry.problems]
+        problems = [problem for entry in entries for problem in entry.problems]
         demands = Demands(decoded.device_objects)
         jobs = collect_jobs(
             managed,
@@ -154,12 +151,17 @@ def _kueue_pods(decoded: DecodedInput, jobs: Sequence[Job]) -> KueuePods:
     return kueue_pods(decoded.kueue, jobs)
 
 
-def _has_volcano_settings(decoded: DecodedInput, scheduler_name: str, state: ClusterState) -> bool:
-    """Return whether Volcano's settings apply. Without a scheduler's name, the pending pods decide."""
-    if scheduler_name:
-        return is_volcano(decoded, scheduler_name)
-    names = {pod.spec.scheduler_name for pod in state.snapshot.pending}
-    return GANG_SCHEDULER not in names and any(is_volcano(decoded, name) for name in names)
+def settings_of(
+    decoded: DecodedInput, state: ClusterState, scheduler_name: str = ""
+) -> SchedulerSettings:
+    """Return the settings of a scheduler. Without its name, the pending pods say which one it is."""
+    names = (
+        {scheduler_name}
+        if scheduler_name
+        else {p.spec.scheduler_name for p in state.snapshot.pending}
+    )
+    has_volcano = any(is_volcano(decoded, name) for name in names)
+    return read_settings(decoded, is_volcano=has_volcano and GANG_SCHEDULER not in names)
 
 
 def _node_entry(

@@ -26,11 +26,11 @@ from springtide.state.gangs.definition import SUCCEEDED, GangDefinition, define_
 from springtide.state.pod_owners import workload_name
 from springtide.wire.ascend.jobs import read_ranks, read_recovery
 from springtide.wire.ascend.keys import MINIMUM_ANNOTATION, RANK_ANNOTATION
-from springtide.wire.ascend.values import parse_integer
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers.table import CLUSTER_JOB_KINDS, CLUSTER_KINDS
 from springtide.wire.k8s.gang_links import QUEUE_ANNOTATION, role_of
 from springtide.wire.k8s.job_owners import marked_job
+from springtide.wire.values import parse_integer
 
 
 class _Members(msgspec.Struct):

@@ -1,68 +1,71 @@
 """Finds a scheduler's settings among the ConfigMaps of an input."""
 
 from collections.abc import Iterable
+from typing import Final
 
 import msgspec
 
-from springtide.model.config_map import ConfigMap
-from springtide.model.gang_job import EvictionReason, GangConfig
+from springtide.model.gang_config import (
+    SETTING_KEYS,
+    VOLCANO_CONFIG_KEY,
+    GangConfig,
+    configures_gang_run,
+)
 from springtide.model.problem import InputProblem
-from springtide.wire.ascend.init_params import near_misses, read_volcano_config
-from springtide.wire.ascend.keys import RUN_FLAGS, VOLCANO_CONFIG_KEY, configures_gang_run
-from springtide.wire.ascend.values import parse_choice
+from springtide.state.inputs import InvalidInputError
+from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
+from springtide.wire.gang_config import parse_config
+
+_NO_FLAGS: Final = "The gang scheduler's flags were not read, so preempt and reclaim are assumed."
 
 
 class SchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """The `config`, if the input has one, and the `flags` of `gang run` that it states."""
+    """`config` has the defaults unless the input's ConfigMap `was_read`.
 
-    config: GangConfig | None = None
-    flags: dict[str, bool] = {}
+    `assumption` is a sentence on what the input does not say of `gang run`, or ''.
+    """
+
+    config: GangConfig = GangConfig()
+    was_read: bool = False
+    assumption: str = "The gang scheduler's ConfigMap was not read, so its defaults are assumed."
     problems: tuple[InputProblem, ...] = ()
 
-    def allows(self, reason: EvictionReason) -> bool:
-        return self.flags.get(reason.lower(), True)
 
-    @property
-    def assumption(self) -> str:
-        """Return a sentence on what the input does not say of `gang run`, or ''."""
-        if self.config is None:
-            return "The gang scheduler's ConfigMap was not read, so its defaults are assumed."
-        if not self.flags:
-            return "The gang scheduler's flags were not read, so preempt and reclaim are assumed."
-        return ""
-
-
-def read_settings(config_maps: Iterable[ConfigMap], *, is_volcano: bool) -> SchedulerSettings:
+def read_settings(decoded: DecodedInput, *, is_volcano: bool) -> SchedulerSettings:
     """Return the settings of Volcano or of `gang run`. A lone configuration applies to both."""
-    found = [item for item in config_maps if VOLCANO_CONFIG_KEY in item.data]
+    found = [item for item in decoded.config_maps if VOLCANO_CONFIG_KEY in item.data]
     own = [item for item in found if configures_gang_run(item) != is_volcano]
-    config, flags, problems = None, dict[str, bool](), []
+    config, assumption, problems = None, _NO_FLAGS, []
     for config_map in own or found:
-        text = config_map.data[VOLCANO_CONFIG_KEY]
-        parsed, errors = read_volcano_config(text)
-        errors += near_misses(text)
+        data = config_map.data
+        if not configures_gang_run(config_map):
+            data = {VOLCANO_CONFIG_KEY: data[VOLCANO_CONFIG_KEY]}
+        parsed, errors, ignored = parse_config(data)
         config = config or parsed
         if parsed != config:
-            errors = [MalformedObjectError("", "an earlier Volcano configuration differs.")]
-        elif not is_volcano:
-            flags = _read_flags(config_map, errors) | flags
+            ignored = [MalformedObjectError("", "an earlier ConfigMap has other settings.")]
+        elif not data.keys().isdisjoint(SETTING_KEYS):
+            assumption = ""
         name = f"ConfigMap/{config_map.namespace}/{config_map.name}"
-        for error in errors:
-            message = f"{error.reason} It is ignored."
-            problems.append(
-                InputProblem(source="", object=name, field=error.field, message=message)
+        for error in (*errors, *ignored):
+            problem = InputProblem(
+                source=decoded.sources.get(name, ""),
+                object=name,
+                field=error.field,
+                message=error.reason if error in errors else f"{error.reason} It is ignored.",
+                is_blocking=error in errors,
             )
-    return SchedulerSettings(config=config, flags=flags, problems=tuple(problems))
+            problems.append(problem)
+    if config is None:
+        return SchedulerSettings()
+    return SchedulerSettings(
+        config=config, was_read=True, assumption=assumption, problems=tuple(problems)
+    )
 
 
-def _read_flags(config_map: ConfigMap, errors: list[MalformedObjectError]) -> dict[str, bool]:
-    flags = {}
-    for key in RUN_FLAGS:
-        if (text := config_map.data.get(key)) is None:
-            continue
-        try:
-            flags[key] = parse_choice(text, f"data.{key}", ("true", "false")) == "true"
-        except MalformedObjectError as error:
-            errors.append(error)
-    return flags
+def reject_invalid_settings(problems: Iterable[InputProblem]) -> None:
+    """Raise `InvalidInputError` for a setting with which the scheduler would not start."""
+    for problem in problems:
+        if problem.is_blocking:
+            raise InvalidInputError(problem.text)

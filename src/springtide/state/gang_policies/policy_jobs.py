@@ -79,7 +79,11 @@ class PolicyJobs:
             if not job.is_minimum_known or not (job.error or missing_pods(job, job.pending))
         ]
         self.problems = (
-            *gang_input.problems,
+            # An invalid setting can change an answer only if a policy applies to some job.
+            *(
+                item if selected else replace(item, is_blocking=False)
+                for item in gang_input.problems
+            ),
             *(
                 _not_applied(job, decoded)
                 for job in selected

@@ -17,7 +17,7 @@ from springtide.model.pod import Pod
 from springtide.model.resources import amounts
 from springtide.policies.gang.vnpu import MODELS
 from springtide.state.cluster_state import ClusterState
-from springtide.state.gang_policies.gang_input import GangInputBuilder
+from springtide.state.gang_policies.gang_input import GangInputBuilder, settings_of
 from springtide.state.usage.availability import is_running
 from springtide.state.usage.records import CountedDevice, DeviceKind, Manager, NpuChips, PodShare
 from springtide.wire.ascend.nodes import chip_resource
@@ -44,7 +44,8 @@ class NpuLister:
             else ()
         )
         pods = tuple(pod for node in nodes for pod in residents.on(ledger.rows[node.name]))
-        npus = self._builder.build(replace(decoded, nodes=nodes, pods=pods), state)
+        config = settings_of(decoded, state).config
+        npus = self._builder.build(replace(decoded, nodes=nodes, pods=pods), state, config=config)
         listed = {}
         self._chips.advance()
         for name, npu in npus.npu_nodes.items():

@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 
 from springtide.model.npu import NpuNode, chip_ids
-from springtide.wire.ascend.values import format_chips
+from springtide.wire.ascend.chip_names import format_chips
 
 NAMESPACE: Final = "volcano-system"
 NAME: Final = "vcjob-fault-npu-cm"

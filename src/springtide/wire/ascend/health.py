@@ -13,8 +13,8 @@ import msgspec
 from springtide.model.config_map import ConfigMap
 from springtide.model.problem import InputProblem, Reach
 from springtide.wire.ascend import keys
-from springtide.wire.ascend.values import parse_json
 from springtide.wire.errors import MalformedObjectError
+from springtide.wire.values import parse_json
 
 _PREFIX_BY_KEY: Final = {
     "DeviceInfoCfg": keys.DEVICE_INFO_PREFIX,

@@ -8,10 +8,10 @@ from springtide.model.gang_job import FaultMode, Recovery, RestartScope, Subheal
 from springtide.model.pod import Pod
 from springtide.model.workload import HASH_LABEL
 from springtide.wire.ascend.keys import RANK_ANNOTATION
-from springtide.wire.ascend.values import is_integer, parse_choice, parse_integer, parse_seconds
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s.controllers.pod_facts import LEADING_ROLES, index_of
 from springtide.wire.k8s.gang_links import role_of
+from springtide.wire.values import is_integer, parse_choice, parse_integer, parse_seconds
 
 _PARTIAL_GANG_TIMEOUT: Final = "springtide.io/partial-gang-timeout"
 _STATELESS_APPS: Final = frozenset({"mindie-ms-controller", "mindie-ms-coordinator"})

@@ -3,18 +3,13 @@
 from collections.abc import Mapping
 from typing import Final
 
-from springtide.model.config_map import ConfigMap
-from springtide.model.gang import GANG_CONFIG_MAP
+from springtide.model.gang_config import VOLCANO_CONFIG_KEY
 
 DEVICE_INFO_PREFIX: Final = "mindx-dl-deviceinfo-"
 NODE_INFO_PREFIX: Final = "mindx-dl-nodeinfo-"
 SWITCH_INFO_PREFIX: Final = "mindx-dl-switchinfo-"
 CLUSTERD_DEVICE_PREFIX: Final = "cluster-info-device"
 CLUSTERD_PREFIXES: Final = (CLUSTERD_DEVICE_PREFIX, "cluster-info-node", "cluster-info-switch")
-VOLCANO_CONFIG_KEY: Final = "volcano-scheduler.conf"
-MOVE_FLAG: Final = "move-replicas"
-RUN_FLAGS: Final = ("preempt", "reclaim", MOVE_FLAG)
-"""The keys under which the chart repeats these flags of `gang run` for the reports."""
 
 CHIP_NAME_LABEL: Final = "node.kubernetes.io/npu.chip.name"
 CHIP_MEMORY_LABEL: Final = "mind-cluster/npu-chip-memory"
@@ -44,12 +39,6 @@ def is_gang_config_map(value: Mapping[str, object]) -> bool:
             return is_health_config_map(namespace, name)
         case _:
             return False
-
-
-def configures_gang_run(config_map: ConfigMap) -> bool:
-    """Return whether a ConfigMap has the settings of `gang run`, rather than those of Volcano."""
-    has_flags = any(key in config_map.data for key in RUN_FLAGS)
-    return has_flags or config_map.name == GANG_CONFIG_MAP
 
 
 def is_health_config_map(namespace: str, name: str) -> bool:

@@ -10,9 +10,10 @@ from springtide.model.node import Node
 from springtide.model.npu import CHIP_RESOURCES, CHIPS_MAX, NPU_CORE, NpuNode, chip_mask
 from springtide.model.resources import amounts
 from springtide.wire.ascend import keys
+from springtide.wire.ascend.chip_names import parse_chips
 from springtide.wire.ascend.health import DeviceReport, NodeReports, read_status
-from springtide.wire.ascend.values import parse_chips, parse_integer, parse_json
 from springtide.wire.errors import MalformedObjectError
+from springtide.wire.values import parse_integer, parse_json
 
 _BASE_FIELD: Final = f'metadata.annotations["{keys.BASE_DEVICES_ANNOTATION}"]'
 

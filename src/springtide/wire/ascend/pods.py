@@ -10,8 +10,9 @@ from springtide.model.node import Node
 from springtide.model.npu import ASCEND_950, NPU_CORE, ChipGrant, NpuNode, SoftQuota, chip_mask
 from springtide.model.pod import Pod
 from springtide.wire.ascend import keys
+from springtide.wire.ascend.chip_names import format_chips, parse_chips
 from springtide.wire.ascend.nodes import BaseDevice, base_devices
-from springtide.wire.ascend.values import format_chips, parse_chips, parse_choice, parse_integer
+from springtide.wire.values import parse_choice, parse_integer
 
 _CORES: Final = "huawei.com/scheduler.softShareDev.aicoreQuota"
 _MEMORY: Final = "huawei.com/scheduler.softShareDev.hbmQuota"

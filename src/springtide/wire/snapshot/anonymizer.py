@@ -11,13 +11,10 @@ from typing import Any, Final
 import msgspec
 
 from springtide.model.gang import GANG_CONFIG_MAP
+from springtide.model.gang_config import SETTING_KEYS, VOLCANO_CONFIG_KEY
 from springtide.model.prices import CAPACITY_LABELS
 from springtide.wire import catalog, priorities, snapshot_marker, yaml
-from springtide.wire.ascend.keys import (
-    RUN_FLAGS,
-    VOLCANO_CONFIG_KEY,
-    is_gang_config_map,
-)
+from springtide.wire.ascend.keys import is_gang_config_map
 from springtide.wire.catalog.prices import list_price
 from springtide.wire.configurations import DEVICE_CONFIG_KEY
 from springtide.wire.errors import DocumentError, MalformedObjectError
@@ -324,8 +321,10 @@ class _Anonymizer:
         data = value.get("data")
         result["data"] = entries = {}
         for position, (key, text) in enumerate(data.items() if isinstance(data, dict) else ()):
-            if key in RUN_FLAGS and text in ("true", "false"):
-                entries[key] = text
+            if key in SETTING_KEYS:
+                entries[key] = npu_reports.anonymize_setting(
+                    key, text, self._pseudonyms, self._labels.key
+                )
                 continue
             if key == VOLCANO_CONFIG_KEY:
                 if texts(value, "metadata", "name") == (GANG_CONFIG_MAP,):

@@ -9,6 +9,7 @@ from typing import Any, Final
 
 import msgspec
 
+from springtide.model.gang_config import SETTING_KEYS
 from springtide.wire import yaml
 from springtide.wire.ascend import keys
 from springtide.wire.errors import DocumentError
@@ -25,13 +26,6 @@ _REPORT_KEYS: Final = ("DeviceInfoCfg", "SwitchInfoCfg", "NodeInfo")
 _FIELDS: Final = word_set("""
     DeviceList DeviceInfo UpdateTime SuperPodID RackID NodeStatus NodeInfo DeviceID SuperDeviceID
     npu_name fault_handling fault_level reservedNode
-""")
-_LEVELS: Final = "resource-level-config"
-_PARAMETERS: Final = word_set(f"""
-    prefer-previous-node previous-node-ttl return-wait return-hold starvation-timeout min-run-time
-    partial-gang-timeout reservation-timeout grace-over-time super-pod-size reserve-nodes
-    pod-group-timeout presetVirtualDevice useClusterInfoManager self-maintain-available-card {_LEVELS}
-    bind-timeout return-hold-tolerance steer-scale-in pull-bandwidth image-disk-size eviction-delay
 """)
 
 
@@ -66,18 +60,22 @@ def anonymize_volcano_config(
         for block in select(section, "arguments"):
             if texts(section, "name") == ("init-params",) and isinstance(block, dict):
                 arguments |= block
-    parameters = {}
-    for key in sorted(arguments.keys() & _PARAMETERS):
-        value = arguments[key]
-        value = value if isinstance(value, str) else msgspec.json.encode(value).decode()
-        if key == _LEVELS:
-            parameters[key] = _rewrite_json(
-                value, lambda trees: _trees(trees, pseudonyms, label_key)
-            )
-        else:
-            parameters[key] = pseudonyms.text(value)
+    parameters = {
+        key: anonymize_setting(key, arguments[key], pseudonyms, label_key)
+        for key in sorted(arguments.keys() & SETTING_KEYS)
+    }
     section = {"name": "init-params", "arguments": parameters}
     return msgspec.json.encode({**anonymous_rules(text), "configurations": [section]}).decode()
+
+
+def anonymize_setting(
+    key: str, value: object, pseudonyms: Pseudonyms, label_key: Callable[[str], str]
+) -> str:
+    """Rewrite the value of one setting of the gang scheduler."""
+    text = value if isinstance(value, str) else msgspec.json.encode(value).decode()
+    if key == "resource-level-config":
+        return _rewrite_json(text, lambda trees: _trees(trees, pseudonyms, label_key))
+    return pseudonyms.text(text)
 
 
 def _rewrite_json(text: str, rewrite: Callable[[Any], object]) -> str:

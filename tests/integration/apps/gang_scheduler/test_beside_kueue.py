@@ -32,7 +32,7 @@ class BesideKueue(LiveGangs):
     async def follow(self, kind, deliver, **options):
         if not self._fault or (kind.resource.group, kind.resource.kind) != (GROUP, "Workload"):
             await super().follow(kind, deliver, **options)
-        await deliver(Interrupted(self._fault, 1))
+        await deliver(Interrupted(self._fault, 2))
         await asyncio.Event().wait()
 
     async def peak(self):

@@ -16,7 +16,7 @@ from springtide.edge.cluster import (
     ThrottledError,
 )
 from springtide.edge.cluster.kinds import RESOURCE_CLAIMS
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from tests.support.builders.gang_objects import (
     DRIVER,
     GPU,

@@ -8,7 +8,7 @@ import pytest
 from springtide.apps.gang_scheduler import deletion_costs
 from springtide.edge.cluster import ForbiddenError, InvalidObjectError, UnauthorizedError
 from springtide.model.deletion_costs import COST_ANNOTATION
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.gang_service import RESOURCES, LiveGangs
 

@@ -176,7 +176,7 @@ async def test_a_pod_that_is_evicted_and_then_deleted_by_force_counts_once():
 
     async with live.running() as context:
         live.store.delete(RESOURCES["Node"], "", "a", {})
-        await sleep(context.settings.config.grace_s + 10)
+        await sleep(context.config.grace_s + 10)
 
     assert [(e["reason"], e["evictedFor"], e["pods"]) for e in live.entries()] == [("Fault", "", 3)]
     assert sample(context, "evictions_total", {"reason": "Fault"}) == 6
@@ -260,7 +260,7 @@ async def test_the_series_of_namespaces_are_bounded_and_end(monkeypatch):
         assert sample(context, "job_evictions_total") is None
         assert sample(context, "job_evictions_total", {"namespace": "_other"}) == 1
         live.store.delete(RESOURCES["Pod"], "a-team", "small", {"gracePeriodSeconds": 0})
-        await sleep(70)
+        await sleep(100)
 
     assert sample(context, "job_evictions_total", {"namespace": "a-team"}) is None
     assert sample(context, "job_evictions_total") == 0

@@ -7,7 +7,7 @@ import pytest
 from springtide.apps.gang_scheduler import pre_pulls
 from springtide.edge.cluster import ForbiddenError
 from springtide.model.deletion_costs import COST_ANNOTATION, MANAGED_COST_ANNOTATION
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from springtide.wire.k8s.pull_pods import PULL_LABEL
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.gang_service import RESOURCES, LiveGangs

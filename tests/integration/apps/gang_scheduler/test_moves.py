@@ -9,7 +9,7 @@ from springtide.base.kueue_keys import MANAGED_LABEL
 from springtide.edge.cluster import ForbiddenError
 from springtide.engine.gang_scheduler import moves
 from springtide.model.deletion_costs import COST_ANNOTATION, LOAD_COST_ANNOTATION
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from springtide.model.move import MOVE_ANNOTATION
 from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.model.workload import HASH_LABEL

@@ -8,7 +8,7 @@ import pytest
 from springtide.apps.why.request import WhyRequest
 from springtide.apps.why.run import run as why
 from springtide.edge.cluster import ClusterTimeoutError
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from springtide.model.npu import ASCEND_910
 from springtide.wire.documents import decode
 from springtide.wire.gang_records import decode_published

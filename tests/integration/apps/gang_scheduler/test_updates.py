@@ -6,7 +6,7 @@ import pytest
 
 from springtide.edge.cluster import ForbiddenError, Interrupted
 from springtide.model.gang import GANG_SCHEDULER
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from tests.support.harness.serving_cluster import ServingCluster, name_of, node_of
 
 pytestmark = pytest.mark.virtual_time
@@ -71,7 +71,7 @@ async def test_without_the_right_to_watch_an_update_waits_and_then_evicts():
         await sleep(10)
 
     (problem,) = cluster.status()["problems"]
-    assert "needs list and watch on deployments" in problem
+    assert "Grant list and watch on deployments" in problem
     assert sorted(cluster.evicted) == ["train-0", "train-1"]
 
 

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 import pytest
 
 from springtide.edge.cluster import Interrupted, NotServedError
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from tests.support.fakes.memory_cluster import EVENTS
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.harness.gang_service import RESOURCES, LiveGangs

@@ -5,7 +5,7 @@ from asyncio import sleep
 
 import pytest
 
-from springtide.model.gang_job import GangConfig
+from springtide.model.gang_config import GangConfig
 from tests.support.builders.gang_objects import LWS, add_objects, api_object, operator_workload
 from tests.support.harness.gang_commands import GANG, SIZE, VOLCANO_GROUP, gpu_cluster, reports
 from tests.support.harness.gang_service import LiveGangs

@@ -252,9 +252,7 @@ def test_gang_plan_gives_no_room_to_two_schedulers(gang_plan):
         ("init-params", "init_params"),
         ("arguments", "argument"),
         ("arguments", "values"),
-        ("configurations", "configuration"),
         ("ConfigMap", "CONFIGMAP"),
-        ("true", "yes"),
     ],
 )
 def test_a_near_miss_in_the_settings_is_reported(gang_plan, right, wrong):

@@ -4,8 +4,8 @@ import pytest
 
 from springtide.engine.gang_scheduler.affinity_cache import AffinityCache
 from springtide.engine.gang_scheduler.allocate import allocate_job
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.policies.gang.registry import policy_for
+from springtide.engine.gang_scheduler.cycle import Purpose
+from springtide.policies.gang.registry import build_scheduler
 from tests.support.harness.gang_cluster import GangCluster
 
 
@@ -39,7 +39,7 @@ def test_pods_without_accelerators_are_not_recorded():
     cluster.add_job("web", 2, chips=0)
 
     assert len(cluster.cycle().assignments) == 2
-    assert len(cluster.scheduler.cache) == 0
+    assert len(cluster.scheduler.history.cache) == 0
 
 
 def test_entries_outlive_pods_and_cycles(cluster):
@@ -48,11 +48,11 @@ def test_entries_outlive_pods_and_cycles(cluster):
 
     cluster.cycle()
 
-    assert cluster.scheduler.cache.preferred("train") == {0: "b", 1: "c"}
+    assert cluster.scheduler.history.cache.preferred("train") == {0: "b", 1: "c"}
 
 
 def test_an_allocation_is_visible_at_once_and_rolled_back(cluster):
-    cache = cluster.scheduler.cache
+    cache = cluster.scheduler.history.cache
     cluster.delete_pods("train")
     cluster.add_job("train", 2)
     del cluster.nodes["b"]
@@ -71,9 +71,9 @@ def test_only_a_binding_overwrites_an_entry(cluster):
     del cluster.nodes["b"]
 
     assert cluster.decide().assignments
-    assert cluster.scheduler.cache.preferred("train")[0] == "b"
+    assert cluster.scheduler.history.cache.preferred("train")[0] == "b"
     cluster.cycle()
-    assert cluster.scheduler.cache.preferred("train")[0] == "a"
+    assert cluster.scheduler.history.cache.preferred("train")[0] == "a"
 
 
 @pytest.mark.exhaustive
@@ -89,16 +89,16 @@ def test_owners_expire_three_days_after_they_disappear(cluster, is_pending, hour
         cluster.now_s += hours * 1800
         cluster.cycle()
 
-    assert len(cluster.scheduler.cache) == size
+    assert len(cluster.scheduler.history.cache) == size
 
 
 def test_a_new_scheduler_learns_from_running_and_terminating_pods(cluster):
-    cluster.scheduler = GangScheduler(policy_for)
+    cluster.scheduler = build_scheduler(Purpose.LIVE)
     cluster.pods["train-1"]["metadata"]["deletionTimestamp"] = "2026-01-01T00:00:00Z"
 
     cluster.cycle()
 
-    assert cluster.scheduler.cache.preferred("train") == {0: "b", 1: "c"}
+    assert cluster.scheduler.history.cache.preferred("train") == {0: "b", 1: "c"}
 
 
 def test_a_job_is_looked_up_once_per_cycle(cluster):
@@ -120,7 +120,7 @@ def test_a_job_is_looked_up_once_per_cycle(cluster):
 def test_a_lost_cache_costs_only_the_preference(cluster):
     cluster.delete_pods("train")
     cluster.add_job("train", 2)
-    cluster.scheduler = GangScheduler(policy_for)
+    cluster.scheduler = build_scheduler(Purpose.LIVE)
 
     cluster.cycle()
 

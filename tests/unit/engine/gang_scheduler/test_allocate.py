@@ -183,6 +183,6 @@ def test_incremental_scores_equal_those_of_a_new_session(seed):
             rng.choice([session.commit, session.commit, session.commit, session.revert])()
             with cluster.scheduler.session(*other, now_s=0) as fresh:
                 for assignment in session.assignments.values():
-                    fresh.hold(assignment)
+                    fresh.assume(assignment)
                 assert session.scores(job, task).tolist() == fresh.scores(job, task).tolist()
         assert not session.ledger.overcommitted()

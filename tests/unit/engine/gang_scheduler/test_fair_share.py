@@ -6,11 +6,8 @@ from collections import Counter
 import pytest
 from msgspec.structs import replace
 
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
 from springtide.model.gang_job import EvictionReason, WaitReason
 from springtide.model.npu import ASCEND_910 as NPU
-from springtide.policies.gang.registry import policy_for
 from tests.support.harness.gang_cluster import GangCluster
 from tests.support.sampling import sampled
 
@@ -19,8 +16,7 @@ ELASTIC = {"minMember": 1}
 
 
 def cluster_of(size, **queues):
-    scheduler = GangScheduler(policy_for, (FairShare(),))
-    cluster = GangCluster(*(f"n{index:02}" for index in range(size)), scheduler=scheduler)
+    cluster = GangCluster(*(f"n{index:02}" for index in range(size)))
     for name, spec in queues.items():
         cluster.add_queue(name, **spec)
     return cluster
@@ -88,8 +84,7 @@ def test_a_pod_above_the_queue_limit_does_not_block_a_smaller_one_of_its_elastic
 )
 def test_gpus_that_are_named_after_their_model_are_reclaimed(name, evictions):
     resource = f"nvidia.com/{name}"
-    scheduler = GangScheduler(policy_for, (FairShare(),))
-    cluster = GangCluster("n", resource=resource, scheduler=scheduler)
+    cluster = GangCluster("n", resource=resource)
     for queue in "ab":
         cluster.add_queue(queue, deserved={resource: 4})
     for job in ("a0", "a1"):
@@ -230,7 +225,7 @@ def test_reclaim_stops_at_the_fair_share():
         result = cluster.cycle()
         cluster.add_job("b", 4, queue="b", **ELASTIC)
 
-    assert (running(cluster, "a"), running(cluster, "b"), result.evictions) == (2, 2, ())
+    assert (running(cluster, "a"), running(cluster, "b"), result.evictions) == (2, 2, [])
 
 
 def test_freed_nodes_are_reserved_until_the_last_victim_has_left():
@@ -246,7 +241,7 @@ def test_freed_nodes_are_reserved_until_the_last_victim_has_left():
     del cluster.pods["low-1"]
     cluster.cycle()
 
-    assert (result.assignments, result.evictions) == ((), ())
+    assert (result.assignments, result.evictions) == ((), [])
     assert "evicted pods of default/low" in result.waiting["default/high"].message
     assert running(cluster, "high") == 2
 
@@ -356,7 +351,7 @@ def test_a_second_scheduler_starts_cold_and_evicts_no_more():
 
     cluster.scheduler = cluster_of(0).scheduler
 
-    assert not cluster.scheduler.cache
+    assert not cluster.scheduler.history.cache
     assert not cluster.decide().evictions
 
 
@@ -414,7 +409,7 @@ def test_random_workloads_settle_with_whole_gangs_and_distinct_chips(seed):
             <= 12
         )
     assert cluster.chip_users()
-    assert (result.assignments, result.evictions) == ((), ())
+    assert (result.assignments, result.evictions) == ((), [])
 
 
 @pytest.mark.exhaustive
@@ -464,7 +459,9 @@ def test_a_cheap_victim_in_another_pool_does_not_keep_a_preemptor_from_its_node(
     cluster.add_job("second", 2, spec=spec)
     cluster.add_job("tiny", chips=1)
     cluster.cycle()
-    cluster.scheduler.cache.restore("high", {0: cluster.nodes_of("first")[0]}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore(
+        "high", {0: cluster.nodes_of("first")[0]}, last_seen_s=0
+    )
     cluster.add_job("high", spec=HIGH | spec)
 
     assert evicted(cluster.cycle()) == ["first-0", "first-1"]

@@ -69,7 +69,7 @@ def test_others_avoid_a_home_even_if_it_has_their_image(job):
     cluster = evicted_gang()
     cluster.add_node("n1", images=[f"{job}:1"])
     cluster.add_node("spare")
-    cluster.scheduler.cache.restore("chat", {1: "n1"}, last_seen_s=cluster.now_s)
+    cluster.scheduler.history.cache.restore("chat", {1: "n1"}, last_seen_s=cluster.now_s)
     cluster.serve("chat", 2) if job == "chat" else cluster.add_job("new", 1)
 
     assert [item.node for item in cluster.cycle().assignments] == ["spare"]
@@ -81,7 +81,7 @@ def test_a_scale_in_is_steered_while_the_job_has_no_pods():
     cluster.peak(2)
 
     at_home, other = (cluster.pods[f"chat-{index}"]["metadata"]["uid"] for index in range(2))
-    assert cluster.lookahead.deletion_costs[at_home] < cluster.lookahead.deletion_costs[other]
+    assert cluster.result.deletion_costs[at_home] < cluster.result.deletion_costs[other]
 
 
 def test_a_starved_job_does_not_bar_a_gang_from_its_home():
@@ -184,7 +184,7 @@ def test_a_scale_in_first_clears_the_home_that_frees_the_most_nodes_for_each_rep
     cluster.cycle()
 
     uids = [cluster.pods[f"chat-{index}"]["metadata"]["uid"] for index in range(5)]
-    costs = [cluster.lookahead.deletion_costs[uid] for uid in uids]
+    costs = [cluster.result.deletion_costs[uid] for uid in uids]
     assert max(costs[2:]) < min(costs[:2])
 
 
@@ -201,7 +201,7 @@ def test_a_scale_in_clears_the_homes_while_one_gang_holds_places_in_the_others()
     assert cluster.cycle().waiting["default/small"].reason is WaitReason.RETURN_WAIT
 
     uids = [cluster.pods[f"chat-{index}"]["metadata"]["uid"] for index in range(5)]
-    costs = [cluster.lookahead.deletion_costs[uid] for uid in uids]
+    costs = [cluster.result.deletion_costs[uid] for uid in uids]
     outside, in_small_home, in_large_home = costs[:2], costs[2:4], costs[4]
     assert in_large_home < min(in_small_home)
     assert max(in_small_home) < min(outside)
@@ -232,7 +232,7 @@ def test_a_scale_in_clears_a_held_home_before_room_for_a_new_job():
     cluster.cycle()
 
     uids = [cluster.pods[f"chat-{index}"]["metadata"]["uid"] for index in (1, 2, 3)]
-    other, *at_home = (cluster.lookahead.deletion_costs[uid] for uid in uids)
+    other, *at_home = (cluster.result.deletion_costs[uid] for uid in uids)
     assert max(at_home) < other
 
 

@@ -3,10 +3,6 @@
 import pytest
 
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.engine.gang_scheduler.lookahead import Lookahead
-from springtide.policies.gang.registry import policy_for
 from tests.support.harness.gang_cluster import GangCluster
 
 GB = 10**9
@@ -17,11 +13,7 @@ class Waiting:
     """A gang of two waits for a and b, since a replica runs on a. Node `other` has no GPUs."""
 
     def __init__(self, disk="1000G", known=("train",), **config):
-        self.lookahead = Lookahead()
-        scheduler = GangScheduler(policy_for, (FairShare(), self.lookahead))
-        self.cluster = GangCluster(
-            "a", "b", resource="nvidia.com/gpu", scheduler=scheduler, pre_pulls_max=8, **config
-        )
+        self.cluster = GangCluster("a", "b", resource="nvidia.com/gpu", pre_pulls_max=8, **config)
         self.cluster.add_node("other", 0)
         self.list_images("other", **dict.fromkeys(known, 40))
         self.list_images("a", chat=40)
@@ -41,8 +33,8 @@ class Waiting:
     def pulls(self):
         """Return the nodes that pull, and why the first of the others does not."""
         self.cluster.cycle()
-        nodes = sorted(item.node for item in self.lookahead.pulls)
-        return "".join(nodes), self.lookahead.refused.get("default/train", "")
+        nodes = sorted(item.node for item in self.cluster.result.pulls)
+        return "".join(nodes), self.cluster.result.refused_pulls.get("default/train", "")
 
 
 @pytest.mark.parametrize(
@@ -121,7 +113,9 @@ def test_pulls_for_one_node_add_up(disk, count):
     waiting.run(waiting.cluster.add_replica("chat", "b", spec={"priority": 9}), "b")
     for name in ("train", "tune"):
         waiting.cluster.add_job(name, 4, chips=2)
-        waiting.cluster.scheduler.cache.restore(name, dict(enumerate("aabb")), last_seen_s=0)
+        waiting.cluster.scheduler.history.cache.restore(
+            name, dict(enumerate("aabb")), last_seen_s=0
+        )
 
     assert waiting.pulls()[0] == "a" * count + "b" * count
 

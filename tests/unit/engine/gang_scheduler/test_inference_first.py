@@ -2,9 +2,7 @@
 
 import pytest
 
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.policies.gang.registry import policy_for
+from springtide.model.gang_config import GangConfig
 from tests.support.harness.gang_cluster import GangCluster
 
 GPU = "nvidia.com/gpu"
@@ -14,10 +12,9 @@ QUEUE = "scheduling.volcano.sh/queue-name"
 class Teams(GangCluster):
     """Recreates evicted pods, as their controllers do."""
 
-    def __init__(self, nodes, *, allows=None, **queues):
-        self.action = action = FairShare(waits_for_pods=False, **(allows or {}))
+    def __init__(self, nodes, **queues):
         names = (f"n{index}" for index in range(nodes))
-        super().__init__(*names, resource=GPU, scheduler=GangScheduler(policy_for, (action,)))
+        super().__init__(*names, resource=GPU)
         for name, spec in queues.items():
             self.add_queue(name, **spec)
         self.wanted, self.victims = {}, []
@@ -109,7 +106,8 @@ def test_a_replica_frees_a_node_that_two_teams_share():
 
 @pytest.mark.parametrize(("off", "victim"), [("reclaims", "b1-0-0"), ("preempts", "a0-0-0")])
 def test_a_service_evicts_only_in_the_ways_that_are_switched_on(off, victim):
-    cluster = Teams(2, allows={off: False}).train("a", 1).train("b", 1)
+    cluster = Teams(2).train("a", 1).train("b", 1)
+    cluster.config = GangConfig(**{off: False})
     for index in range(2):
         cluster.add_replica("chat", index, annotations={QUEUE: "b"}, spec={"priority": 1000})
 
@@ -127,7 +125,7 @@ def test_teams_share_what_a_service_leaves():
     cluster = Teams(10).serve("default", 6).train("a", 4).train("b", 4)
 
     assert cluster.running("chat", "a", "b") == [6, 2, 2]
-    shares = {item.queue.name: item.fair_share[GPU] for item in cluster.action.shares.accounts[1:]}
+    shares = {item.queue.name: item.fair_share[GPU] for item in cluster.result.accounts}
     assert shares == {"default": 48, "a": 16, "b": 16}
 
 

@@ -2,11 +2,10 @@
 
 import pytest
 
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
+from springtide.engine.gang_scheduler.cycle import Purpose
 from springtide.engine.gang_scheduler.lost_ranks import KEPT_S
 from springtide.model.gang_job import WaitReason
-from springtide.policies.gang.registry import policy_for
+from springtide.policies.gang.registry import build_scheduler
 from tests.support.harness.peak_cluster import PeakCluster, evicted_jobs
 from tests.support.harness.topology_cluster import TopologyCluster, levels, racks, super_pods
 
@@ -172,7 +171,7 @@ def test_a_short_gang_of_lower_priority_does_not_take_the_room():
 @pytest.mark.parametrize("policy", [super_pods(2), levels(2), racks(2, 2)])
 def test_a_block_that_lacks_one_node_keeps_the_other(policy, minimum, has_pods):
     cluster = TopologyCluster(2, 2)
-    cluster.scheduler = GangScheduler(policy_for, (FairShare(),))
+    cluster.scheduler = build_scheduler(Purpose.LIVE)
     cluster.place(4, policy, minMember=minimum)
     cluster.cordon(cluster.nodes_of("job")[3])
     del cluster.pods["job-2"], cluster.pods["job-3"]

@@ -3,19 +3,14 @@
 from msgspec.structs import replace
 
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.engine.gang_scheduler.moves import Mover
 from springtide.model.move import MOVE_ANNOTATION, DeploymentState
-from springtide.policies.gang.registry import policy_for
 from tests.support.harness.gang_cluster import GangCluster
 
 DEPLOYMENTS = {"Deployment/default/chat": DeploymentState(generation="1", replicas=2)}
 
 
 def test_a_successor_gets_free_chips_and_the_rank_of_its_replica():
-    mover = Mover(fair_share := FairShare(), interval_s=0)
-    cluster = GangCluster(scheduler=GangScheduler(policy_for, (fair_share, mover)))
+    cluster = GangCluster()
     for node in "ba":
         for other in cluster.nodes.values():
             other["spec"]["unschedulable"] = True
@@ -30,8 +25,7 @@ def test_a_successor_gets_free_chips_and_the_rank_of_its_replica():
         gang_input, *rest = cluster.snapshot()
         return cluster.decide((replace(gang_input, deployments=DEPLOYMENTS), *rest))
 
-    decide()
-    (new,) = mover.new
+    (new,) = decide().new_moves
     marks = {MOVE_ANNOTATION: str(new.mark)}
     cluster.add_pod("successor", 4, annotations=marks, creationTimestamp=format_timestamp(1))
     (assignment,) = decide().assignments

@@ -4,10 +4,6 @@ from collections import Counter
 
 import pytest
 
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.engine.gang_scheduler.lookahead import Lookahead
-from springtide.policies.gang.registry import policy_for
 from tests.support.harness.gang_cluster import GangCluster
 
 HOST = {"topologyKey": "kubernetes.io/hostname", "labelSelector": {"matchLabels": {"app": "chat"}}}
@@ -20,10 +16,8 @@ SPREAD_RULES = [SPREAD, {"affinity": {"podAntiAffinity": AWAY}}]
 
 class Services(GangCluster):
     def __init__(self, nodes=3, resource="nvidia.com/gpu"):
-        self.lookahead = Lookahead()
-        scheduler = GangScheduler(policy_for, (FairShare(waits_for_pods=False), self.lookahead))
         names = (f"n{index:02}" for index in range(nodes))
-        super().__init__(*names, resource=resource, scheduler=scheduler)
+        super().__init__(*names, resource=resource)
         self.created = 0
 
     def add(self, service="chat", chips=4, kind="ReplicaSet", **spec):
@@ -41,7 +35,7 @@ class Services(GangCluster):
     def shrink(self, count, service="chat"):
         """Remove the cheapest replicas. Among equal ones, spare as many nodes as possible."""
         self.cycle()
-        costs, seen, order = self.lookahead.deletion_costs, Counter(), []
+        costs, seen, order = self.result.deletion_costs, Counter(), []
         for name, pod in self.pods.items():
             if name.startswith(service):
                 seen[node := pod["spec"]["nodeName"]] += 1
@@ -99,7 +93,7 @@ def test_a_service_that_asks_to_be_spread_is_neither_packed_nor_steered(rule):
     cluster.cycle()
 
     assert len(set(cluster.nodes_of("chat"))) == 3
-    assert len(cluster.lookahead.deletion_costs) == 2
+    assert len(cluster.result.deletion_costs) == 2
 
 
 @pytest.mark.parametrize(("nodes", "chips"), [(3, 4), (13, 4), (6, 1), (5, 2)])
@@ -130,8 +124,8 @@ def test_few_costs_change_when_a_large_service_loses_a_node():
     for node in [*cluster.nodes] * 2:
         cluster.add(nodeName=node)
     cluster.cycle()
-    before = cluster.lookahead.deletion_costs
+    before = cluster.result.deletion_costs
     cluster.pods = {k: pod for k, pod in cluster.pods.items() if pod["spec"]["nodeName"] != "n00"}
     cluster.cycle()
 
-    assert len(cluster.lookahead.deletion_costs.items() - before.items()) <= 2 * 13
+    assert len(cluster.result.deletion_costs.items() - before.items()) <= 2 * 13

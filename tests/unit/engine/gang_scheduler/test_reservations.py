@@ -59,7 +59,7 @@ def test_a_reservation_yields_to_a_better_claim_that_uses_the_freed_node(rival):
     cluster.delete_pods("low")
     second = cluster.cycle()
 
-    assert (first.evictions, second.evictions) == ((), ())
+    assert (first.evictions, second.evictions) == ([], [])
     assert (running(cluster, "rival"), running(cluster, "middle")) == (1, 0)
 
 

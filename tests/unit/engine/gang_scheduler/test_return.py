@@ -4,11 +4,9 @@ import msgspec
 import pytest
 
 from springtide.base.timestamps import format_timestamp
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.engine.gang_scheduler.lookahead import Lookahead
+from springtide.engine.gang_scheduler.cycle import Purpose
 from springtide.model.gang_job import MissReason, WaitReason
-from springtide.policies.gang.registry import policy_for
+from springtide.policies.gang.registry import build_scheduler
 from springtide.state.gang_policies.stored_records import stored_entries
 from springtide.wire.gang_records import CacheEntry, encode_cache
 from tests.support.harness.gang_cluster import GangCluster
@@ -17,14 +15,13 @@ from tests.support.harness.topology_cluster import TopologyCluster, super_pods
 HIGH = {"priority": 9}
 
 
-def cluster_of(nodes, *actions, **config):
-    scheduler = GangScheduler(policy_for, (FairShare(), *actions))
-    return GangCluster(*nodes, resource="nvidia.com/gpu", scheduler=scheduler, **config)
+def cluster_of(nodes, **config):
+    return GangCluster(*nodes, resource="nvidia.com/gpu", **config)
 
 
-def pulling(nodes, lookahead, **config):
+def pulling(nodes, **config):
     """Return a cluster with large disks, in which a node without GPUs lists every job's image."""
-    cluster = cluster_of(nodes, lookahead, pre_pulls_max=1, image_disk_bytes=10**13, **config)
+    cluster = cluster_of(nodes, pre_pulls_max=1, image_disk_bytes=10**13, **config)
     images = [f"{name}:1" for name in ("app", "chat", "train", "single", "large", "small")]
     cluster.add_node("cpu", 0, images=images)
     return cluster
@@ -53,10 +50,12 @@ def test_a_job_with_a_new_uid_returns_if_it_has_the_same_name(name, nodes):
     cluster.add_job("train", 2, owner="first")
     cluster.cycle()
     cluster.delete_pods("train")
-    history, cluster.scheduler = cluster.scheduler.history, GangScheduler(policy_for)
+    history, cluster.scheduler = cluster.scheduler.history, build_scheduler(Purpose.LIVE)
     stored = encode_cache(stored_entries(history, {}))
     for entry in msgspec.json.decode(stored, type=list[CacheEntry]):
-        cluster.scheduler.cache.restore(entry.owner, entry.nodes, last_seen_s=0, name=entry.name)
+        cluster.scheduler.history.cache.restore(
+            entry.owner, entry.nodes, last_seen_s=0, name=entry.name
+        )
     cluster.add_node("a")
     cluster.add_node("b")
     cluster.add_job(name, 2, owner="second")
@@ -74,7 +73,7 @@ def test_a_cache_entry_without_a_name_can_be_read():
 
 def test_new_replicas_take_the_ranks_whose_nodes_are_free():
     cluster = cluster_of("abcde")
-    cluster.scheduler.cache.restore("chat", {0: "b", 1: "c", 2: "d"}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("chat", {0: "b", 1: "c", 2: "d"}, last_seen_s=0)
     cluster.add_pod("other", spec={"nodeName": "b"})
     for suffix in "012":
         cluster.add_replica("chat", suffix)
@@ -86,7 +85,7 @@ def test_new_replicas_take_the_ranks_whose_nodes_are_free():
 
 def test_a_replica_keeps_its_rank_while_its_victim_leaves():
     cluster = cluster_of("ab")
-    cluster.scheduler.cache.restore("chat", {0: "a", 1: "b"}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("chat", {0: "a", 1: "b"}, last_seen_s=0)
     cluster.add_pod("peer", spec={"nodeName": "a", **HIGH})
     cluster.add_pod("victim", spec={"nodeName": "b"})
     cluster.add_replica("chat", "0", spec=HIGH)
@@ -99,9 +98,9 @@ def test_a_replica_keeps_its_rank_while_its_victim_leaves():
 
 def test_a_replica_spares_the_gang_that_is_closest_to_starting():
     cluster = cluster_of("abcde")
-    cluster.scheduler.cache.restore("near", {0: "a", 1: "b"}, last_seen_s=0)
-    cluster.scheduler.cache.restore("far", {0: "c", 1: "d", 2: "e"}, last_seen_s=0)
-    cluster.scheduler.cache.restore("code", {0: "a", 1: "c"}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("near", {0: "a", 1: "b"}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("far", {0: "c", 1: "d", 2: "e"}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("code", {0: "a", 1: "c"}, last_seen_s=0)
     for node in "bde":
         replica_on(cluster, node)
     cluster.add_job("near", 2)
@@ -128,10 +127,9 @@ def test_a_held_gang_starts_if_few_enough_ranks_move(tolerance, waits):
 
 
 def test_replicas_leave_first_where_the_fewest_block_a_gang():
-    lookahead = Lookahead()
-    cluster = pulling("abcdef", lookahead, steers_scale_in=True)
-    cluster.scheduler.cache.restore("large", {0: "b", 1: "c", 2: "d"}, last_seen_s=0)
-    cluster.scheduler.cache.restore("small", {0: "e", 1: "f"}, last_seen_s=0)
+    cluster = pulling("abcdef", steers_scale_in=True)
+    cluster.scheduler.history.cache.restore("large", {0: "b", 1: "c", 2: "d"}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("small", {0: "e", 1: "f"}, last_seen_s=0)
     for node in "abcde":
         replica_on(cluster, node)
     cluster.add_job("large", 3)
@@ -140,32 +138,36 @@ def test_replicas_leave_first_where_the_fewest_block_a_gang():
     cluster.cycle()
 
     costs = {
-        n: lookahead.deletion_costs[cluster.pods[f"chat-{n}"]["metadata"]["uid"]] for n in "abe"
+        n: cluster.result.deletion_costs[cluster.pods[f"chat-{n}"]["metadata"]["uid"]]
+        for n in "abe"
     }
     assert costs["e"] < costs["b"] < costs["a"]
-    assert [item.node for item in lookahead.pulls] == [*"bcd", *"ef", "f"]
+    assert [item.node for item in cluster.result.pulls] == [*"bcd", *"ef", "f"]
 
 
 def test_an_image_that_stays_missing_is_pulled_ever_more_rarely():
-    lookahead = Lookahead()
-    cluster = pulling("a", lookahead)
+    cluster = pulling("a")
     replica_on(cluster, "a")
     cluster.add_job("train")
     cluster.cycle()
 
-    minutes = [m for m in range(120) if lookahead.limiter.start(lookahead.pulls, (), 1, 60 * m)]
+    minutes = [
+        m
+        for m in range(120)
+        if cluster.scheduler.lookahead.limiter.start(cluster.result.pulls, (), 1, 60 * m)
+    ]
 
     assert minutes == [0, 15, 45, 105]
 
 
 def test_a_replica_that_moves_gives_up_the_node_that_is_hardest_to_get_back():
     cluster = cluster_of("abcde")
-    cluster.scheduler.cache.restore("small", {0: "a"}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("small", {0: "a"}, last_seen_s=0)
     cluster.add_job("small")
     cluster.add_job("large", 2)
     replica_on(cluster, "d")
     cluster.cycle()
-    cluster.scheduler.cache.restore("code", {0: "a", 1: "b", 2: "d"}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("code", {0: "a", 1: "b", 2: "d"}, last_seen_s=0)
     cluster.add_node("f")
     for suffix in "01":
         cluster.add_replica("code", suffix, spec=HIGH)
@@ -183,7 +185,7 @@ def test_a_replica_returns_by_eviction_unless_that_stops_a_larger_job(previous, 
     cluster.add_job("two")
     cluster.cycle()
     left = {0: "d", 1: cluster.nodes_of(previous)[0]}
-    cluster.scheduler.cache.restore("code", left, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("code", left, last_seen_s=0)
     cluster.add_replica("code", "0", spec=HIGH)
 
     assert {eviction.job for eviction in cluster.cycle().evictions} == {f"default/{victim}"}
@@ -196,7 +198,7 @@ def test_several_replicas_do_not_evict_a_larger_job_in_order_to_return():
     cluster.add_job("two", 2)
     cluster.cycle()
     left = dict(enumerate(cluster.nodes_of("large")))
-    cluster.scheduler.cache.restore("code", left, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("code", left, last_seen_s=0)
     for suffix in "0123":
         cluster.add_replica("code", suffix, spec=HIGH)
 
@@ -228,9 +230,8 @@ def test_with_pulls_in_advance_a_held_gang_moves_to_nodes_with_its_image(
 
 
 def test_a_gang_pulls_where_it_is_expected_and_on_free_nodes_but_not_on_other_busy_ones():
-    lookahead = Lookahead()
-    cluster = pulling("abcdefghi", lookahead)
-    cluster.scheduler.cache.restore("train", {0: "h", 1: "i"}, last_seen_s=0)
+    cluster = pulling("abcdefghi")
+    cluster.scheduler.history.cache.restore("train", {0: "h", 1: "i"}, last_seen_s=0)
     cluster.add_job("running", 2)
     cluster.cycle()
     for node in "chi":
@@ -241,22 +242,21 @@ def test_a_gang_pulls_where_it_is_expected_and_on_free_nodes_but_not_on_other_bu
 
     cluster.cycle()
 
-    assert [pull.node for pull in lookahead.pulls] == list("hig")
+    assert [pull.node for pull in cluster.result.pulls] == list("hig")
 
 
 def test_single_pods_pull_in_advance_only_while_no_gang_waits():
-    lookahead = Lookahead()
-    cluster = pulling("abc", lookahead)
+    cluster = pulling("abc")
     for node in "abc":
         replica_on(cluster, node)
     cluster.add_job("single")
     cluster.cycle()
-    alone = {pull.job for pull in lookahead.pulls}
+    alone = {pull.job for pull in cluster.result.pulls}
     cluster.add_job("train", 2)
 
     cluster.cycle()
 
-    assert (alone, {pull.job for pull in lookahead.pulls}) == (
+    assert (alone, {pull.job for pull in cluster.result.pulls}) == (
         {"default/single"},
         {"default/train"},
     )
@@ -266,14 +266,13 @@ def test_single_pods_pull_in_advance_only_while_no_gang_waits():
     ("ranks", "nodes"), [("a", ""), ("ab", "bcd"), ("aabbb", "bcd"), ("abcdef", "bcdefgh")]
 )
 def test_a_service_keeps_its_image_on_two_nodes_more_than_it_has_left(ranks, nodes):
-    lookahead = Lookahead()
-    cluster = pulling("abcdefghi", lookahead)
-    cluster.scheduler.cache.restore("chat", dict(enumerate(ranks)), last_seen_s=0)
+    cluster = pulling("abcdefghi")
+    cluster.scheduler.history.cache.restore("chat", dict(enumerate(ranks)), last_seen_s=0)
     replica_on(cluster, "a")
 
     cluster.cycle()
 
-    assert "".join(pull.node for pull in lookahead.pulls) == nodes
+    assert "".join(pull.node for pull in cluster.result.pulls) == nodes
 
 
 @pytest.mark.parametrize(
@@ -284,7 +283,7 @@ def test_a_rank_leaves_a_node_that_lost_its_image_only_for_one_that_has_it(warm,
     cluster = cluster_of("abcd")
     for node in warm:
         cluster.add_node(node, images=["train:1"])
-    cluster.scheduler.cache.restore("train", {0: "a", 1: "b"}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("train", {0: "a", 1: "b"}, last_seen_s=0)
     cluster.add_job("train", 2)
 
     assert [(item.node, item.miss) for item in cluster.cycle().assignments] == placed
@@ -303,7 +302,7 @@ def gang_behind_a_terminating_pod(grace_s, warm="ab", **config):
     cluster = cluster_of("abc", **config)
     for node in warm:
         cluster.add_node(node, images=["train:1"])
-    cluster.scheduler.cache.restore("train", {0: "a", 1: "b"}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("train", {0: "a", 1: "b"}, last_seen_s=0)
     cluster.add_pod("leaving", spec={"nodeName": "b"}, deletionTimestamp=format_timestamp(grace_s))
     cluster.add_job("train", 2)
     return cluster

@@ -12,7 +12,7 @@ from tests.support.harness.gang_cluster import GangCluster
 def evicted(*previous, nodes="abcd", chips=8, **config):
     """Return a cluster with a pending job whose ranks ran on the `previous` nodes."""
     cluster = GangCluster(*nodes, **config)
-    cluster.scheduler.cache.restore("j", dict(enumerate(previous)), last_seen_s=0)
+    cluster.scheduler.history.cache.restore("j", dict(enumerate(previous)), last_seen_s=0)
     cluster.add_job("j", len(previous), chips)
     return cluster
 
@@ -90,7 +90,7 @@ def test_losing_a_node_moves_only_its_rank(change, miss):
         "b": miss,
         "c": None,
     }
-    assert cluster.scheduler.cache.preferred("j")[1] == "d"
+    assert cluster.scheduler.history.cache.preferred("j")[1] == "d"
 
 
 def test_the_preference_is_dropped_if_it_would_block_the_gang():
@@ -110,7 +110,7 @@ def test_without_the_preference_the_cache_is_neither_read_nor_written():
     cluster.cycle()
 
     assert cluster.nodes_of("j") == ["a", "b"]
-    assert cluster.scheduler.cache.preferred("j") == {0: "d", 1: "c"}
+    assert cluster.scheduler.history.cache.preferred("j") == {0: "d", 1: "c"}
 
 
 def test_the_node_with_the_worst_score_wins_with_other_chips():
@@ -133,7 +133,7 @@ def test_scores_decide_if_the_node_is_no_candidate():
 @pytest.mark.parametrize(("nodes", "expected"), [("ab", "b"), ("a", "a")])
 def test_the_node_of_a_scaled_in_rank_is_taken_last(nodes, expected):
     cluster = evicted("gone", nodes=nodes)
-    cluster.scheduler.cache.restore("j", {1: "a"}, last_seen_s=0)
+    cluster.scheduler.history.cache.restore("j", {1: "a"}, last_seen_s=0)
 
     assert cluster.cycle().assignments[0].node == expected
 

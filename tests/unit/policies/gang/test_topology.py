@@ -2,9 +2,6 @@
 
 import pytest
 
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.fair_share import FairShare
-from springtide.policies.gang.registry import policy_for
 from tests.support.harness.topology_cluster import TopologyCluster, levels, racks, super_pods
 
 SOFT = {"super-pod-affinity": "soft"}
@@ -189,7 +186,7 @@ def test_an_elastic_job_grows_by_whole_blocks(pairs):
 @pytest.mark.exhaustive
 @each_policy
 def test_an_elastic_job_is_preempted_by_whole_blocks(pairs):
-    cluster = TopologyCluster(4, scheduler=GangScheduler(policy_for, (FairShare(),)))
+    cluster = TopologyCluster(4)
     cluster.place(4, pairs, minMember=1)
 
     cluster.place(1, {}, name="urgent", spec={"priority": 9})
@@ -199,7 +196,7 @@ def test_an_elastic_job_is_preempted_by_whole_blocks(pairs):
 
 @pytest.mark.parametrize("annotations", [{}, super_pods(1)])
 def test_a_rank_waits_for_the_node_that_its_job_frees_anyway(annotations):
-    cluster = TopologyCluster(3, scheduler=GangScheduler(policy_for, (FairShare(),)))
+    cluster = TopologyCluster(3)
     cluster.place(2, {}, name="train")
     cluster.restore_ranks("a01 a00")
     cluster.place(2, annotations, spec={"priority": 9}, minMember=1)

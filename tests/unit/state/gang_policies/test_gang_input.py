@@ -6,12 +6,8 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.apps.snapshot.run import SnapshotOptions, run
-from springtide.engine.gang_scheduler.allocate import allocate
-from springtide.engine.gang_scheduler.cycle import GangScheduler
-from springtide.engine.gang_scheduler.partial_gangs import PartialGangs
 from springtide.model.gang_job import WaitReason
 from springtide.model.npu import ASCEND_910
-from springtide.policies.gang.registry import policy_for
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.gang_input import GangInputBuilder, build_gang_input
 from springtide.wire.documents import decode
@@ -188,7 +184,7 @@ def test_pod_groups_of_one_owner_do_not_share_ranks():
 
     cluster.cycle()
 
-    assert len(cluster.scheduler.cache) == 2
+    assert len(cluster.scheduler.history.cache) == 2
 
 
 def test_a_volcano_job_without_pods_has_its_policy_and_queue():
@@ -266,7 +262,7 @@ def test_the_builder_follows_changes_and_reuses_the_rest():
         change()
         decoded = decode([InputSource("dump", cluster.dump().encode())])
         state = build_cluster_state(decoded)
-        inputs.append(builder.build(decoded, state))
+        inputs.append(builder.build(decoded, state, config=cluster.config))
 
         anew = build_gang_input(decoded, state)
         assert inputs[-1] == replace(anew, ends_job=inputs[-1].ends_job)
@@ -275,7 +271,7 @@ def test_the_builder_follows_changes_and_reuses_the_rest():
 
 
 def test_gang_with_an_unknown_minimum_has_no_surplus_and_is_not_released():
-    cluster = GangCluster("a", "b", scheduler=GangScheduler(policy_for, (PartialGangs(), allocate)))
+    cluster = GangCluster("a", "b")
     cluster.add_job("j", 2)
     cluster.cycle()
     cluster.pods["j-0"]["metadata"]["annotations"]["springtide.io/partial-gang-timeout"] = "1m"
@@ -288,4 +284,4 @@ def test_gang_with_an_unknown_minimum_has_no_surplus_and_is_not_released():
     cluster.now_s += 3600
 
     assert (job.minimum, "was not found" in job.error) == (2, True)
-    assert cluster.decide().evictions == ()
+    assert cluster.decide().evictions == []

@@ -6,11 +6,11 @@ import pytest
 from msgspec.structs import replace
 
 from springtide.apps.snapshot import SnapshotOptions, run
+from springtide.model.gang_config import SETTING_KEYS
 from springtide.policies.gang.registry import POLICIES
 from springtide.policies.gang.vnpu import MODELS
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.gang_policies.gang_input import build_gang_input
-from springtide.wire.ascend.init_params import _PARAMETERS
 from springtide.wire.documents import decode
 from springtide.wire.snapshot.npu_words import is_setting
 from springtide.wire.source import InputSource
@@ -101,7 +101,7 @@ def test_network_levels_still_name_the_labels_of_nodes():
 
 
 @pytest.mark.exhaustive
-@pytest.mark.parametrize("parameter", _PARAMETERS)
+@pytest.mark.parametrize("parameter", SETTING_KEYS)
 def test_every_volcano_parameter_is_kept(parameter):
     cluster = GangCluster()
     cluster.others["config"] = volcano_config(**{parameter: "acme"})
@@ -113,6 +113,24 @@ def test_every_volcano_parameter_is_kept(parameter):
         == [problem.field for problem in before.problems]
         != []
     )
+
+
+def test_the_charts_settings_keep_their_values():
+    cluster = GangCluster()
+    values = {
+        "preempt": "false",
+        "pre-pull-limit": "1000",
+        "return-hold": "1h30m",
+        "pull-bandwidth": "1.5Gi",
+        "eviction-delay": "0.5s",
+        "image-disk-size": "500G",
+    }
+    cluster.others["config"] = config_map("acme", "acme", {"volcano-scheduler.conf": "", **values})
+
+    before, after = gang_inputs(cluster)
+
+    assert (after.config, after.problems) == (before.config, ())
+    assert after.config.pre_pulls_max == 1000
 
 
 def test_every_policy_chip_model_and_template_is_public():

@@ -1,11 +1,13 @@
-{{- with (include "springtide.components" . | fromYaml).gang }}
+{{- with $gang := (include "springtide.components" . | fromYaml).gang }}
 apiVersion: v1
 kind: ConfigMap
 {{ include "springtide.metadata" . }}
 data:
+  {{- /* Both the scheduler and the reports read the settings here. */}}
   volcano-scheduler.conf: {{ quote .volcanoConfig }}
-  {{- /* The scheduler gets these as flags. The reports read them here. */}}
-  preempt: {{ quote .preempt }}
-  reclaim: {{ quote .reclaim }}
-  move-replicas: {{ empty .moveReplicas | not | quote }}
+  {{- range $key, $name := $.Files.Get "files/gang-settings.json" | fromJson }}
+  {{- if hasKey $gang $name }}
+  {{ $key }}: {{ get $gang $name | quote }}
+  {{- end }}
+  {{- end }}
 {{- end }}

@@ -3,12 +3,7 @@
   (print "--scheduler-name=" .schedulerName)
   (print "--namespace=" .namespace)
   (print "--address=:" .metricsPort)
-  (.preempt | ternary "" "--preempt=false")
-  (.reclaim | ternary "" "--reclaim=false")
-  (.enqueue | ternary "--enqueue" "")
-  (empty .moveReplicas | ternary "" "--move-replicas")
-  (empty .prePullLimit | ternary "" (print "--pre-pull-limit=" (int .prePullLimit)))
-  (empty .volcanoConfig | ternary "" "--config=/config/volcano-scheduler.conf")
+  "--config=/config"
 }}
-{{ include "springtide.workload" (list $ . (compact $args)) }}
+{{ include "springtide.workload" (list $ . $args) }}
 {{- end }}

@@ -10,6 +10,7 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.allocate import allocate_job
+from springtide.engine.gang_scheduler.history import History
 from springtide.engine.gang_scheduler.lost_rank_places import stand_in
 from springtide.engine.gang_scheduler.queues import QueueShares
 from springtide.engine.gang_scheduler.session import Session
@@ -34,18 +35,17 @@ def keep_turns(session: Session, shares: QueueShares) -> list[Home]:
     return [home for home in homes if home.preemption.places]
 
 
-def behind_turns(session: Session, job: Job, homes: Sequence[Home]) -> Job:
+def behind_turns(job: Job, homes: Sequence[Home], history: History) -> Job:
     """Return a job without the use of the places of the gangs that are ahead of it."""
     # A running gang must still get its replacements.
     if not job.resource or (job.running and job.minimum > 1):
         return job
-    own = session.history.evicted.homes.get(job.key)
-    barred = []
+    own, claims = history.evicted.homes.get(job.key), []
     for home in homes:
         if home.wanted.queue == job.queue and home.sort_key < job.sort_key:
-            nodes = frozenset(home.preemption.places).difference(own.nodes.values() if own else ())
-            barred.append((nodes, home.reservation))
-    return replace(job, excluded=(*job.excluded, *barred)) if barred else job
+            nodes = home.claim.nodes.difference(own.nodes.values() if own else ())
+            claims.append(replace(home.claim, nodes=nodes))
+    return job.behind(claims)
 
 
 def _place(session: Session, shares: QueueShares, job: Job) -> tuple[str, ...]:
