@@ -5,14 +5,13 @@ Time advances from event to event, in whole seconds, with at most one cycle in a
 
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterator, Sequence
-from math import inf
+from math import ceil, inf
 from typing import Final
 
 import msgspec
 from msgspec.structs import replace
 
 from springtide.apps.gang.claims import SimulatedClaims
-from springtide.apps.gang.cycle_timer import CycleTimer
 from springtide.apps.gang.demand import devices_by_node
 from springtide.apps.gang.images import ImageCaches
 from springtide.apps.gang.moves import Successors
@@ -73,7 +72,7 @@ class SimulatedCluster:
         self._scheduler = build_scheduler(Purpose.SIMULATION)
         self._result = CycleResult()
         self._devices = devices_by_node(images.nodes.values(), objects.device_objects)
-        self._timer = CycleTimer(config)
+        self._due_s = START_S  # The time of the next cycle, unless pods come or go before.
         self._now_s = START_S
         self._tenant_of: dict[str, Tenant] = {}
         self._pre_pulls_s: dict[str, int] = {}
@@ -90,7 +89,7 @@ class SimulatedCluster:
             if now_s == START_S:
                 self._fill()
             elif (
-                now_s >= self._timer.due_s
+                now_s >= self._due_s
                 or (any(changes) and self._has_decisions())
                 or (has_new_images and self._result.refused_pulls)  # A size may be known now.
             ):
@@ -98,7 +97,7 @@ class SimulatedCluster:
             self._pre_pull(now_s)
             # 3. Skip to the next event.
             times = [tenant.next_event_s(now_s) for tenant in self._tenants]
-            next_s = min(end_s, self._timer.due_s, self._images.next_event_s(), *times)
+            next_s = min(end_s, self._due_s, self._images.next_event_s(), *times)
             self._now_s = max(int(next_s), now_s + 1)
             for tenant in self._tenants:
                 tenant.elapse(now_s, self._now_s)
@@ -154,7 +153,8 @@ class SimulatedCluster:
                 gang_input, state.tables, state.classifier, now_s=now_s
             )
         jobs = {job.key: job for job in gang_input.jobs}
-        self._timer.observe(result, jobs, now_s)
+        # The full hour keeps the scheduler's records recent.
+        self._due_s = ceil(min(result.due_s, now_s - now_s % HOUR_S + HOUR_S))
         for job in gang_input.jobs:
             if job.tasks and (waiting := result.waiting.get(job.key)):
                 self._tenant_of[job.tasks[0].pod.key].tally.reason = waiting.message
@@ -169,7 +169,7 @@ class SimulatedCluster:
             if keys := evicted & tenant.controller.pods.keys():
                 tenant.evict(sorted(keys), now_s)
         if self._successors and self._successors.carry_out(result, now_s):
-            self._timer.due_s = now_s + 1
+            self._due_s = now_s + 1
         self._write_deletion_costs()
         return result
 

@@ -258,6 +258,8 @@ class GangController(ABC):
             self.start("pre_pull", key, write)
         for owner, read in self._absent.reads(self.decisions.absent):
             self.start("read_owner", owner, read)
+        for victim, check in self._victims.checks():
+            self.start("read_owner", victim, check)
         return spent_s
 
     async def _cycle(self, seen: Observations) -> float:
@@ -313,13 +315,11 @@ class GangController(ABC):
         #    eviction that keeps failing would keep them untracked.
         self._track_spared_pods()
         await self.act()
-        # 7. Prepare the nodes of the gangs that still wait, and ask after victims that succeeded.
+        # 7. Prepare the nodes of the gangs that still wait.
         for name, work in self._costs.writes(self.decisions):
             self.start("deletion_cost", name, work)
         for uid, write in self._moves.writes(self.decisions):
             self.start("move", uid, write)
-        for victim, check in self._victims.checks():
-            self.start("read_owner", victim, check)
         return spent_s
 
     def _publish(self) -> None:

@@ -169,7 +169,6 @@ class GangPlanner:
             placed[assignment.job].append(assignment)
         absent = dict(absent_jobs(self.scheduler.history.evicted.homes, jobs, context.config))
         is_moving = result.new_moves or any(move.step is not MoveStep.LOAD for move in result.moves)
-        is_writing = result.assignments or result.evictions or unconfirmed or untracked
         return Decisions(
             jobs=jobs,
             result=result,
@@ -184,7 +183,7 @@ class GangPlanner:
                 *result.problems,
                 *(f"{e.object}: {e.field}: {e.message}" for e in gang_input.problems),
             ),
-            is_busy=bool(is_writing or is_moving or deferred),
+            is_busy=bool(unconfirmed or untracked or is_moving or deferred),
             npu_nodes=gang_input.npu_nodes,
             absent=absent,
             untracked=untracked,

@@ -15,6 +15,7 @@ from springtide.engine.gang_scheduler.min_resources import (
     release_kept,
     start_job,
 )
+from springtide.engine.gang_scheduler.pull_wait import wait_or_start
 from springtide.engine.gang_scheduler.reservations import unplaced
 from springtide.engine.gang_scheduler.result import CycleResult
 from springtide.engine.gang_scheduler.session import Session
@@ -90,7 +91,7 @@ class Allocation:
         else:
             placed, waiting = start_job(session, shares, job)
         if placed:
-            placed, delay = room.pull_waits.wait_or_start(session, shares, job, placed)
+            placed, delay = wait_or_start(session, shares, job, placed, room.pull_waits)
             if delay:
                 waiting = delay
                 self._nominations |= {item.task.pod.uid: item.node for item in placed}

@@ -109,5 +109,7 @@ class GangScheduler:
         # 11. Word the reasons last, because any step can still change why a job waits.
         explain_waits(session, queue, room.reservations, obstacles, result)
 
+        if session.assignments or result.evictions:
+            clock.wake_soon()
         result.assignments, result.due_s = tuple(session.assignments.values()), clock.due_s
         return result

@@ -8,7 +8,6 @@ from collections.abc import Callable, Iterable, Sequence
 
 from springtide.engine.gang_scheduler.job_queue import JobQueue
 from springtide.engine.gang_scheduler.min_resources import keep_placeholders, placeholder_claims
-from springtide.engine.gang_scheduler.pull_wait import PullWaits
 from springtide.engine.gang_scheduler.queues import QueueShares
 from springtide.engine.gang_scheduler.reservations import Reservations
 from springtide.engine.gang_scheduler.result import CycleResult
@@ -28,12 +27,12 @@ type RoomKeeper = Callable[[Session], Iterable[RoomClaim]]
 
 
 class KeptRoom:
-    """`turns` are the homes of the evicted gangs that keep their turn in the current cycle."""
+    """`pull_waits` and `turns`, the homes of gangs that keep their turn, last for one cycle."""
 
     def __init__(self) -> None:
         self.reservations = Reservations()
         self.starvation = Starvation()
-        self.pull_waits = PullWaits()
+        self.pull_waits: list[RoomClaim] = []
         self.turns: Sequence[Home] = ()
         self._unusable = UnusableReturnHolds()
         self._keepers: Sequence[RoomKeeper] = (
@@ -41,7 +40,7 @@ class KeptRoom:
             home_claims,
             placeholder_claims,
             self.starvation.claims,
-            self.pull_waits.claims,
+            lambda _: self.pull_waits,
         )
 
     def keep(self, session: Session, queue: JobQueue) -> None:

@@ -24,51 +24,44 @@ _REMOVAL_S: Final = 10
 """The time that a kubelet gets to remove a pod after its grace period, or Kubernetes its claims."""
 
 
-class PullWaits:
-    """Has the claims of the gangs that wait in the current cycle."""
+def wait_or_start(
+    session: Session,
+    shares: QueueShares,
+    job: Job,
+    placed: tuple[Assignment, ...],
+    claims: list[RoomClaim],
+) -> Started:
+    """Return a job's assignments or, with the reason, the places for which it waits instead.
 
-    def __init__(self) -> None:
-        self._claims: list[RoomClaim] = []
-
-    def clear(self) -> None:
-        self._claims = []
-
-    def claims(self, _: Session) -> list[RoomClaim]:
-        return self._claims
-
-    def wait_or_start(
-        self, session: Session, shares: QueueShares, job: Job, placed: tuple[Assignment, ...]
-    ) -> Started:
-        """Return a job's assignments or, with the reason, the places for which it waits instead."""
-        busy = {item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY}
-        if not busy or job.minimum == 1 or job.running:
+    The places for which it waits are added to the `claims`.
+    """
+    busy = {item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY}
+    if not busy or job.minimum == 1 or job.running:
+        return placed, None
+    since_s = session.history.return_waits.get(job.key, session.now_s)
+    pulled_s = since_s + _pull_s(session, placed)
+    plan, until_s = _after_terminations(session, shares, job, placed, pulled_s)
+    if plan:
+        names = join_truncated(sorted(busy.intersection(item.node for item in plan)))
+        message = f"pods are terminating on {names}, which takes less time than a pull elsewhere"
+    elif home := _displaced_home(session, job, placed):
+        plan, until_s = placed, pulled_s - max(since_s - home.preemption.at_s, 0)
+        if session.now_s >= until_s:
             return placed, None
-        since_s = session.history.return_waits.get(job.key, session.now_s)
-        pulled_s = since_s + _pull_s(session, placed)
-        plan, until_s = _after_terminations(session, shares, job, placed, pulled_s)
-        if plan:
-            names = join_truncated(sorted(busy.intersection(item.node for item in plan)))
-            message = (
-                f"pods are terminating on {names}, which takes less time than a pull elsewhere"
-            )
-        elif home := _displaced_home(session, job, placed):
-            plan, until_s = placed, pulled_s - max(since_s - home.preemption.at_s, 0)
-            if session.now_s >= until_s:
-                return placed, None
-            message = (
-                f"previous node {min(busy)} is busy, and the job waits as long as a pull "
-                f"before it takes the nodes of {home.wanted.job}"
-            )
-        else:
-            return placed, None
-        session.history.return_waits[job.key] = since_s
-        for item in placed:
-            session.release(item.task.pod.uid)
-        for item in plan:
-            session.assume(item)
-        nodes, reason = frozenset(item.node for item in plan), ClaimReason.PULL_WAIT
-        self._claims.append(RoomClaim(holder=job.key, reason=reason, nodes=nodes, until_s=until_s))
-        return plan, Waiting(WaitReason.RETURN_WAIT, message)
+        message = (
+            f"previous node {min(busy)} is busy, and the job waits as long as a pull "
+            f"before it takes the nodes of {home.wanted.job}"
+        )
+    else:
+        return placed, None
+    session.history.return_waits[job.key] = since_s
+    for item in placed:
+        session.release(item.task.pod.uid)
+    for item in plan:
+        session.assume(item)
+    nodes, reason = frozenset(item.node for item in plan), ClaimReason.PULL_WAIT
+    claims.append(RoomClaim(holder=job.key, reason=reason, nodes=nodes, until_s=until_s))
+    return plan, Waiting(WaitReason.RETURN_WAIT, message)
 
 
 def _displaced_home(session: Session, job: Job, placed: Sequence[Assignment]) -> Home | None:
