@@ -137,7 +137,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
     - `queued`: the time that orders it in its queue; empty for a job that is not submitted yet
     - `may_be_queued`: the other time that may order it, if the input lacks Kueue's Configuration
-    - `hold`: why Kueue does not consider it for now, as a clause
+    - `refusal`: why Kueue does not consider it for now, as a clause
     - `message`: Kueue's reason for not admitting it
     - `pending_checks`: the admission checks that are not ready, with their messages
     - `is_elastic`: it replaces a Workload of its job that has another size
@@ -161,7 +161,7 @@ class Workload(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     job_kind: str = ""
     owner_uids: tuple[str, ...] = ()
     is_active: bool = True
-    hold: str = ""
+    refusal: str = ""
     message: str = ""
     cluster_queue: str = ""
     assignments: tuple[PodSetAssignment, ...] = ()

@@ -13,7 +13,7 @@ from springtide.engine.devices.order import has_token
 from springtide.engine.placement.classes import PodClassifier
 from springtide.engine.placement.policy import PolicyTable
 from springtide.engine.placement.tables import ClassTables
-from springtide.engine.scaleup.held_room import hold_devices
+from springtide.engine.scaleup.nominated_room import occupy_devices
 from springtide.model.gang import GANG_SCHEDULER, VOLCANO_SCHEDULER
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
@@ -220,7 +220,7 @@ def with_assigned_capacity(
 ) -> ClusterState:
     """Hold what Kueue or the gang scheduler has assigned to pods that are not there yet."""
     if decoded.device_objects.slices:
-        hold_devices((pod for pod, _ in state.snapshot.blocked), state.tables, overlay)
+        occupy_devices((pod for pod, _ in state.snapshot.blocked), state.tables, overlay)
     if decoded.kueue is None or not any(
         item.topology_assignment
         for workload in decoded.kueue.workloads

@@ -59,7 +59,7 @@ from springtide.state.devices.waits import DevicePodWaits
 from springtide.state.extenders.classification import classify_extenders
 from springtide.wire.autoscaler_status import Problem, Scope, describe_drift
 from springtide.wire.k8s.api_resources import CAPACITY_BUFFERS, PROVISIONING_REQUESTS, ApiResource
-from springtide.wire.k8s.capacity_holds import PoolRules
+from springtide.wire.k8s.disruption_rules import PoolRules
 from springtide.wire.k8s.pool_kinds import COMPANION_STATUS_CONFIG_MAP, STATUS_CONFIG_MAP
 
 QUIET_S: Final = 0.1

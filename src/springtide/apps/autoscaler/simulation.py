@@ -53,7 +53,7 @@ from springtide.engine.scaledown.planner import ScaleDownPlanner
 from springtide.engine.scaledown.rescheduler import as_pending, classify_replacements
 from springtide.engine.scaleup.apply import ApplyContext
 from springtide.engine.scaleup.estimation_context import prepare_estimates
-from springtide.engine.scaleup.held_room import hold_room
+from springtide.engine.scaleup.nominated_room import occupy_room
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan, SizedGroup
 from springtide.engine.templates.builder import NodeTemplate
 from springtide.model.capacity_request import virtual_owner
@@ -65,8 +65,8 @@ from springtide.model.rejection import Rejection
 from springtide.state.cluster_state import ClusterState
 from springtide.state.extenders.call_budget import ExtenderCallOptions
 from springtide.state.gang_evictions import held_homes
+from springtide.state.gang_policies.claimed_room import plan_around_claims
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
-from springtide.state.gang_policies.holds import plan_around_holds
 from springtide.state.gang_policies.policy_planning import plan_with_policies
 from springtide.state.prediction import scoring_input
 from springtide.state.scale_down import catalog_gpu, unrequested_use
@@ -488,7 +488,7 @@ class Simulator:
         with self._plan_input(state, inputs, overlay) as empty:
             plan_input = replace(empty, pending=pending, gangs=gangs)
             solve = partial(self._apply_policies, state, solve=self._solver.solve)
-            return plan_around_holds(plan_input, solve, state.snapshot, self._cache.objects)
+            return plan_around_claims(plan_input, solve, state.snapshot, self._cache.objects)
 
     def _plan_corrections(self, loop: _Loop) -> Sequence[Correction]:
         late = {name: group.late for name, group in loop.inputs.provided.items() if group.late}
@@ -566,7 +566,7 @@ class Simulator:
         for pod, _ in hold_nominated(members, state.tables, overlay, state.classifier):
             del arriving[pod.uid]
         waiting = (pod for pod in state.snapshot.pending if pod.uid not in arriving)
-        hold_room(waiting, state.tables, overlay)
+        occupy_room(waiting, state.tables, overlay)
         unhinted = [pod for uid, pod in arriving.items() if uid not in self._hints.hints]
         unhinted += map(as_pending, by_falling_size(displaced, state.tables.framework.devices))
         placed = self._fill_needed_first(unhinted, state, overlay)

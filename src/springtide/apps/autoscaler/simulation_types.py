@@ -21,7 +21,7 @@ from springtide.model.node import Node
 from springtide.model.pod import Pod
 from springtide.model.provider import ProviderGroup
 from springtide.wire.autoscaler_status import DriftTimers, KeptNode
-from springtide.wire.k8s.capacity_holds import PoolRules
+from springtide.wire.k8s.disruption_rules import PoolRules
 
 
 class SimulationInput(msgspec.Struct, frozen=True, kw_only=True):

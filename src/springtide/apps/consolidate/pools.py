@@ -19,7 +19,7 @@ from springtide.model.node_group import pool_name
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.model.prices import HOURS_PER_MONTH
-from springtide.state.autoscaler_holds import autoscaler_holds
+from springtide.state.autoscaler_obstacles import autoscaler_obstacles
 from springtide.state.pod_owners import workload_name
 from springtide.state.usage.availability import blocking_condition, is_cordoned, is_down
 
@@ -50,7 +50,9 @@ def pool_outcomes(
     for name, key in keys.items():
         members[key].append(name)
     added = _added_prices(removals, result)
-    held = autoscaler_holds(removals.evaluation, removals.cluster, result.removed, removals.now_s)
+    held = autoscaler_obstacles(
+        removals.evaluation, removals.cluster, result.removed, removals.now_s
+    )
     waiting = _waiting_jobs(removals, result, keys)
     pools = []
     for key in dict.fromkeys((*members, *added)):
@@ -122,7 +124,7 @@ def _waiting_jobs(
     removals: Removals, result: Consolidation, keys: Mapping[str, PoolKey]
 ) -> dict[PoolKey, tuple[PoolWaiter, ...]]:
     """Return the jobs with a device pod that fits no node now, but would fit an empty one of a pool."""
-    if not removals.holds.unplaced:
+    if not removals.blockers.unplaced:
         return {}
     from springtide.apps.why.wording import demand  # noqa: PLC0415 - slow to load
 
@@ -130,7 +132,7 @@ def _waiting_jobs(
     examples: dict[tuple[str, object], Pod] = {}
     unserved = set()
     served = {key for node in removals.pending.nodes for key in node.starting}
-    for pod in removals.holds.unplaced:
+    for pod in removals.blockers.unplaced:
         if demand.main_request(pod, cluster.devices)[0] != CPU:
             job = virtual_owner(pod) or workload_name(pod)
             examples.setdefault((job, pod.spec), pod)

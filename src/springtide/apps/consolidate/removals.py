@@ -14,15 +14,15 @@ from springtide.engine.scaledown.eligibility import EligibilityChecker
 from springtide.engine.scaledown.holders import held_nodes
 from springtide.engine.scaledown.inputs import ScaleDownOptions
 from springtide.engine.scaledown.results import BlockingReason, Rule, Unremovable
-from springtide.engine.scaleup.held_room import release_room
+from springtide.engine.scaleup.nominated_room import release_room
 from springtide.model.gang import GANG_SCHEDULER
 from springtide.model.node_group import NodeGroup
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.state.evaluation import Evaluation, evaluate
-from springtide.state.node_holds import NodeHolds
 from springtide.state.node_managers import Overrides
 from springtide.state.registry import PlacementPolicies
+from springtide.state.removal_blockers import RemovalBlockers
 from springtide.state.reporting.prices import Price, PriceList
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.scale_down import scale_down_input
@@ -74,16 +74,16 @@ class Removals:
             excluded={*cluster.excluded, *self.pending.cordoned},
             claimed=[node.name for node in self.pending.nodes],
         )
-        self.holds = NodeHolds(
+        self.blockers = RemovalBlockers(
             evaluation, cluster, self._options, now_s, overlay, unmet=self.pending.unmet()
         )
-        self.pending.claim_closed_nodes(self.holds.unplaced)
+        self.pending.claim_closed_nodes(self.blockers.unplaced)
         # A Job that is not in the input holds its node, so that it is reported only where it matters.
         self.cluster = replace(cluster, lifted=frozenset({BlockingReason.JOB_UNKNOWN}))
 
     def hold_of(self, name: str, lifted: Rule | None = None) -> Unremovable | None:
-        """Return what holds a node apart from the `lifted` rule, or None."""
-        return self.holds.of(name, lifted) or self.pending.hold_of(name)
+        """Return what keeps a node apart from the `lifted` rule, or None."""
+        return self.blockers.of(name, lifted) or self.pending.hold_of(name)
 
     def search(
         self, progress: ProgressReporter, extend: Extension | None = None

@@ -27,10 +27,10 @@ from springtide.engine.scaledown.results import BlockingReason, UnremovableReaso
 from springtide.model.node_protection import DO_NOT_DISRUPT
 from springtide.model.prices import HOURS_PER_MONTH
 from springtide.state.left_marks import REMEDY, marks_on_nodes, without_server
-from springtide.state.node_holds import NodeHolds
 from springtide.state.node_managers import Overrides
 from springtide.state.registry import PlacementPolicies
 from springtide.state.relevance import Subject
+from springtide.state.removal_blockers import RemovalBlockers
 from springtide.state.reporting.prices import Price, explain_unknown, price_sources
 from springtide.state.reporting.reporter import NULL_REPORTER, Reporter
 from springtide.state.reporting.sections import not_evaluated
@@ -67,7 +67,7 @@ def _report(
 ) -> ConsolidationReport:
     evaluation, cluster, prices = removals.evaluation, removals.cluster, removals.prices
     decoded, state = evaluation.decoded, evaluation.state
-    holds, pending, hold_of = removals.holds, removals.pending, removals.hold_of
+    blockers, pending, hold_of = removals.blockers, removals.pending, removals.hold_of
     left_out = () if optimize_s is None else prices.left_out(state.snapshot.groups)
     search_notes: list[str] = []
 
@@ -120,8 +120,8 @@ def _report(
     left = without_server(marks_on_nodes(decoded), decoded, removals.now_s).items()
     notes = (
         *(f"{mark.describe(names)} {REMEDY}." for mark, names in left if mark.effect),
-        *_notes(decoded, result, holds, has_reused=bool(pending.emptied)),
-        *_karpenter_notes(result, holds),
+        *_notes(decoded, result, blockers, has_reused=bool(pending.emptied)),
+        *_karpenter_notes(result, blockers),
         *search_notes,
         *([_CUT_SHORT] if further.is_cut_short else []),
         *prices.notes(),
@@ -130,7 +130,7 @@ def _report(
     )
     outcome = evaluation.conclude(
         subject=Subject(),
-        problems=holds.problems(result.unremovable),
+        problems=blockers.problems(result.unremovable),
         notes=notes,
         scaled_up=set(result.added.values()),
     )
@@ -272,11 +272,11 @@ def _then(replaceable: Sequence[CheaperNode], currency: str, *, at_list_prices: 
 
 
 def _notes(
-    decoded: DecodedInput, result: Consolidation, holds: NodeHolds, *, has_reused: bool
+    decoded: DecodedInput, result: Consolidation, blockers: RemovalBlockers, *, has_reused: bool
 ) -> Iterator[str]:
-    if holds.placed:
-        yield f"Utilization includes {pluralize(holds.placed, 'pending pod')}, placed first."
-    if queued := len(holds.queued):
+    if blockers.placed:
+        yield f"Utilization includes {pluralize(blockers.placed, 'pending pod')}, placed first."
+    if queued := len(blockers.queued):
         yield f"No room is kept for {pluralize(queued, 'pod')} in a queue."
     if not decoded.groups:
         yield (
@@ -299,12 +299,12 @@ def _notes(
         yield f"Cheaper nodes could run the pods, but are not proposed: {obstacle.message}."
 
 
-def _karpenter_notes(result: Consolidation, holds: NodeHolds) -> Iterator[str]:
+def _karpenter_notes(result: Consolidation, blockers: RemovalBlockers) -> Iterator[str]:
     """Name the nodes that stay for an annotation which Karpenter itself does not read."""
     exposed = [
         name
         for name, unremovable in result.unremovable.items()
-        if unremovable.rule in _ANNOTATED and holds.may_karpenter_remove(name)
+        if unremovable.rule in _ANNOTATED and blockers.may_karpenter_remove(name)
     ]
     if exposed:
         yield (

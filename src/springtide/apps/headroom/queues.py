@@ -14,7 +14,7 @@ from springtide.engine.scheduler.framework.requests import pod_requests
 from springtide.model.accelerators import accelerator_family
 from springtide.model.admission import PodSetUpdate, QueueName, QueueQuota
 from springtide.model.rejection import Rejection
-from springtide.state.queues.admission import AdmittedState, describe_hold, updated_pod
+from springtide.state.queues.admission import AdmittedState, describe_admission, updated_pod
 from springtide.state.queues.quotas import QueueQuotas
 from springtide.state.reporting.sections import GangPlaces
 
@@ -80,7 +80,7 @@ class QueueHeadroom:
         if admission is None or not admission.holds_pods:
             return places
         return replace(
-            places, short_by=max(places.short_by, 1), constraint=describe_hold(admission)
+            places, short_by=max(places.short_by, 1), constraint=describe_admission(admission)
         )
 
     def _allowed(self, query: HeadroomQuery, queue: QueueName) -> int | None:

@@ -38,7 +38,7 @@ from springtide.state.checks.scale_ups import failed_groups
 from springtide.state.evaluation import Evaluation, Outcome
 from springtide.state.gang_forecast import promised_pods
 from springtide.state.pod_owners import workload_name
-from springtide.state.queues.admission import HoldExplainer
+from springtide.state.queues.admission import GateExplainer
 from springtide.state.reporting.sections import (
     ApartPod,
     GroupVerdict,
@@ -188,7 +188,7 @@ def _workloads(evaluation: Evaluation) -> dict[str, list[str]]:
 def _queued_pods(evaluation: Evaluation) -> Iterator[ApartPod]:
     for pod, reason in evaluation.queued:
         yield ApartPod(pod=pod.key, reason=reason, is_queued=True)
-    explain = HoldExplainer().explain
+    explain = GateExplainer().explain
     for admission in evaluation.state.held_jobs:
         reason = explain(admission)
         for key in admission.pods:

@@ -27,7 +27,7 @@ from springtide.model.pod import Pod
 from springtide.state.cluster_state import ClusterState
 from springtide.state.evaluation import Evaluation
 from springtide.state.gang_policies.gang_fit import uses_policies
-from springtide.state.node_holds import NodeHolds
+from springtide.state.removal_blockers import RemovalBlockers
 from springtide.state.reporting.upcoming import upcoming_names
 
 _ROUNDS_MAX: Final = 4
@@ -119,12 +119,12 @@ class _MoveSearch:
     def run(self) -> Moves:
         options, now_s = self._emptier.options, self._emptier.now_s
         with self._overlay.trial():
-            holds = NodeHolds(
+            blockers = RemovalBlockers(
                 self._evaluation, self._cluster, options, now_s, self._overlay, removes=False
             )
-            return self._search(holds)
+            return self._search(blockers)
 
-    def _search(self, holds: NodeHolds) -> Moves:
+    def _search(self, blockers: RemovalBlockers) -> Moves:
         """Return the moves. The ledger must hold the pending pods that fit."""
         pending, held = self._state.snapshot.pending, self._ledger.holdings
         settled = {pod.uid for pod, _ in self._before.on_existing if pod.uid in held}
@@ -135,7 +135,7 @@ class _MoveSearch:
         demands, cordoned = list(self._demands(waiting)), set[str]()
         # Repeat until the plan uses exactly the nodes that were emptied or cordoned for it.
         for _ in range(_ROUNDS_MAX if demands else 0):
-            emptied = self._emptier.empty(demands, holds.of, cordoned)
+            emptied = self._emptier.empty(demands, blockers.of, cordoned)
             if not emptied.evicted:
                 break
             parts = [part for part in self._parts if self._is_changed(part, emptied)]

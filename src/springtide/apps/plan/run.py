@@ -43,8 +43,8 @@ from springtide.state.cluster_state import ClusterState, extender_connections
 from springtide.state.devices.namespace_quotas import exceeded_quota_notes
 from springtide.state.evaluation import Evaluation, evaluate
 from springtide.state.extenders.call_budget import ExtenderCallOptions
+from springtide.state.gang_policies.claimed_room import plan_around_claims
 from springtide.state.gang_policies.gang_fit import find_policy_jobs
-from springtide.state.gang_policies.holds import plan_around_holds
 from springtide.state.inputs import InvalidInputError
 from springtide.state.pod_owners import workload_name
 from springtide.state.registry import PlacementPolicies
@@ -153,7 +153,7 @@ def solve(
             from springtide.state.gang_policies.policy_planning import plan_with_policies  # noqa: PLC0415
 
             plan_once = partial(plan_with_policies, solve=solver.solve, policies=jobs)
-        plan = plan_around_holds(inputs, plan_once, state.snapshot, decoded)
+        plan = plan_around_claims(inputs, plan_once, state.snapshot, decoded)
     return SolvedPlan(plan=plan, solver=solver, jobs=jobs)
 
 

@@ -15,7 +15,7 @@ from springtide.wire import priorities
 from springtide.wire.documents import DecodedInput, decode
 from springtide.wire.errors import InvalidDocumentError
 from springtide.wire.k8s import pool_kinds
-from springtide.wire.k8s.capacity_holds import pool_rules
+from springtide.wire.k8s.disruption_rules import pool_rules
 from springtide.wire.k8s.kinds import group_of
 from springtide.wire.origin import Origin
 from springtide.wire.snapshot import Object, ObjectList

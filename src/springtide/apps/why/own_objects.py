@@ -212,8 +212,8 @@ def _answer(finding: _Finding) -> str:
 def _describe_workload(workload: Workload) -> str:
     if not workload.is_active:
         return "its Workload is deactivated"
-    if workload.hold:
-        return workload.hold
+    if workload.refusal:
+        return workload.refusal
     if workload.has_quota and workload.pending_checks:
         check, message = workload.pending_checks[0]
         return f"it has quota, and waits for the admission check {quote(check, message)}"

@@ -181,17 +181,19 @@ class CauseGrouper:
         return _Facts("HasRoom") if entry.fits else _Facts("PodNotEvaluated", needs_attention=True)
 
     def _with_queue(self, facts: _Facts, pod: Pod) -> _Facts:
-        hold = self._evaluation.state.admissions[pod.uid]
+        admission = self._evaluation.state.admissions[pod.uid]
         # The LocalQueues of many teams may share the quota of one ClusterQueue.
-        facts = facts._replace(subject=f"{hold.system}'s queue {hold.quota_queue or hold.queue}")
-        if hold.state is not AdmissionState.WAITING:
+        facts = facts._replace(
+            subject=f"{admission.system}'s queue {admission.quota_queue or admission.queue}"
+        )
+        if admission.state is not AdmissionState.WAITING:
             return facts._replace(needs_attention=True)
-        if idle := self._holders.idle(hold):
+        if idle := self._holders.idle(admission):
             return facts._replace(needs_attention=True, idle_holder=idle.job)
         # A `limit` is something other than the queue's own quota.
-        if hold.limit or not hold.shortfalls:
+        if admission.limit or not admission.shortfalls:
             return facts
-        first = min(hold.shortfalls, key=lambda item: device_rank(item.resource))
+        first = min(admission.shortfalls, key=lambda item: device_rank(item.resource))
         # At a peak, every team's queue is full. That is one cause, whose row names the queues.
         return facts._replace(subject="", resource=self._resource_name(first.resource, pod))
 
@@ -200,8 +202,8 @@ class CauseGrouper:
         counts, state = Counter[str](), self._evaluation.state
         for job in jobs:
             if held := next(filter(state.holds, job.pods), None):
-                hold = state.admissions[held.uid]
-                counts[hold.quota_queue or hold.queue] += 1
+                admission = state.admissions[held.uid]
+                counts[admission.quota_queue or admission.queue] += 1
         return [name for name, _ in counts.most_common()]
 
     def _with_obstacle(self, facts: _Facts, obstacle: ObstacleReport, pod: Pod | None) -> _Facts:

@@ -32,7 +32,7 @@ HOLD_S_MAX: Final = 600.0
 _INSTANCES_PER_CALL: Final = 50
 
 
-class _Hold(msgspec.Struct, frozen=True, kw_only=True):
+class _Protection(msgspec.Struct, frozen=True, kw_only=True):
     """`added` are the instances that we protected, of the `known` ones at that time.
 
     The capacity may still be raised by the `cancelled` launches. Holds that were stored without
@@ -57,16 +57,16 @@ class _Timer(msgspec.Struct, kw_only=True):
         return now_s >= self.since_s + HOLD_S_MAX
 
 
-class _StoredHolds(msgspec.Struct, frozen=True, kw_only=True):
+class _StoredProtections(msgspec.Struct, frozen=True, kw_only=True):
     version: Literal[1]
-    holds: Mapping[str, _Hold]
+    holds: Mapping[str, _Protection]
 
 
 class ScaleInProtection:
     """`holds` has the groups for which `release` still has work to do."""
 
     def __init__(self, api: AwsApi, warn: Callable[[str], None]) -> None:
-        self.holds: Mapping[str, _Hold] = {}
+        self.holds: Mapping[str, _Protection] = {}
         self._api = api
         self._warn = warn
         self._store: ProviderStore | None = None
@@ -77,7 +77,9 @@ class ScaleInProtection:
         self._store = store
         try:
             if store.provider_state:
-                self.holds = msgspec.json.decode(store.provider_state, type=_StoredHolds).holds
+                self.holds = msgspec.json.decode(
+                    store.provider_state, type=_StoredProtections
+                ).holds
         except msgspec.DecodeError as error:
             self._warn(
                 f"Instances may stay protected from scale-in, because {store.provider_state} cannot "
@@ -92,7 +94,7 @@ class ScaleInProtection:
             raise ProviderError(message, kind=ErrorClass.CONFLICT)
         name, ids = asg.name, sorted(asg.unprotected)
         added = self.holds[name].added if name in self.holds else frozenset()
-        hold = _Hold(added=added.union(ids), known=asg.alive, cancelled=cancelled)
+        hold = _Protection(added=added.union(ids), known=asg.alive, cancelled=cancelled)
         await self._record(name, hold)
         self._timers.pop(name, None)  # Its time runs from the next listing.
         if ids:
@@ -162,11 +164,11 @@ class ScaleInProtection:
                 await self._record(name, hold)
             raise
 
-    async def _record(self, name: str, hold: _Hold | None) -> None:
+    async def _record(self, name: str, hold: _Protection | None) -> None:
         """Set or end a group's hold."""
         holds = {key: item for key, item in {**self.holds, name: hold}.items() if item}
         if self._store and holds != self.holds:
-            text = msgspec.json.encode(_StoredHolds(version=1, holds=holds), order="sorted")
+            text = msgspec.json.encode(_StoredProtections(version=1, holds=holds), order="sorted")
             await self._store.save_provider_state(text.decode() if holds else "")
         self.holds = holds
 

@@ -27,7 +27,7 @@ from springtide.engine.scaleup.plan_types import SizedGroup
 _NEEDED: Final = frozenset({UnremovableReason.NO_PLACE, UnremovableReason.NOT_TRIED})
 
 
-class HoldCheck(Protocol):
+class LiftableCheck(Protocol):
     """An `ExtraCheck` that can leave out one rule."""
 
     def __call__(self, name: str, lifted: Rule | None = None) -> Unremovable | None: ...
@@ -49,7 +49,7 @@ class FurtherSavings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def further_savings(
-    result: Consolidation, groups: Sequence[SizedGroup], now_s: float, hold_of: HoldCheck
+    result: Consolidation, groups: Sequence[SizedGroup], now_s: float, hold_of: LiftableCheck
 ) -> FurtherSavings:
     """Look beyond a result that adds no node. The ledger is left unchanged."""
     simulator, offers = result.simulator, CheaperNodes(groups)

@@ -19,7 +19,7 @@ from springtide.engine.scaledown.results import (
     UnremovableReason,
 )
 from springtide.engine.scaledown.zone_balance import ZoneBalance
-from springtide.engine.scaleup.held_room import release_room
+from springtide.engine.scaleup.nominated_room import release_room
 from springtide.engine.scaleup.quotas import ResourceCounts, row_counts
 from springtide.engine.templates.builder import is_node_ready
 from springtide.model.node_group import is_multi_host_tpu

@@ -15,7 +15,6 @@ from springtide.replicas.engine import providers, round_messages, rounds
 from springtide.replicas.engine.deployment.plan import DeploymentPlan
 from springtide.replicas.engine.deployment.view import DeploymentView
 from springtide.replicas.engine.evaluation import ReplicaCounts, ReplicaEvaluation, evaluate
-from springtide.replicas.engine.holds import apply_holds, describe_down, keep_capacity, replicas_for
 from springtide.replicas.engine.legacy_evaluation import LegacyWindows, evaluate_legacy
 from springtide.replicas.engine.low_loads import low_loads, resume_windows
 from springtide.replicas.engine.partial_totals import AcceptedTotals, accept_partial_totals
@@ -35,6 +34,12 @@ from springtide.replicas.engine.readings import apply_fallbacks, describe_unknow
 from springtide.replicas.engine.round_config import RoundConfig
 from springtide.replicas.engine.round_messages import Decided, PrimeWindows, ResumeWindows
 from springtide.replicas.engine.rounds import RoundState
+from springtide.replicas.engine.scale_down_holds import (
+    apply_holds,
+    describe_down,
+    keep_capacity,
+    replicas_for,
+)
 from springtide.replicas.engine.stabilization import (
     StabilizationWindows,
     reset_if_idle,

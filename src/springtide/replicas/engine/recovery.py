@@ -11,8 +11,8 @@ from typing import TypeAlias, assert_never
 import msgspec
 from msgspec.structs import replace
 
-from springtide.replicas.engine.holds import format_indexes
 from springtide.replicas.engine.phases import RoundPhase, exported_replicas, phase
+from springtide.replicas.engine.scale_down_holds import format_indexes
 from springtide.replicas.model.behavior import SAFE, ControllerMode, ScalingBehavior
 from springtide.replicas.model.status import ScalingStatus
 

@@ -9,7 +9,6 @@ from springtide.replicas.engine.config import follows_workload, needs_records, r
 from springtide.replicas.engine.decision import EvaluationDue
 from springtide.replicas.engine.deployment.plan import UPDATING
 from springtide.replicas.engine.deployment.view import DeploymentView
-from springtide.replicas.engine.holds import clock_holds, gap_holds, loading_holds
 from springtide.replicas.engine.members import member_indexes
 from springtide.replicas.engine.protection import floor
 from springtide.replicas.engine.recovery import (
@@ -19,6 +18,7 @@ from springtide.replicas.engine.recovery import (
     SourceAvailable,
     SourceUnavailable,
 )
+from springtide.replicas.engine.scale_down_holds import clock_holds, gap_holds, loading_holds
 from springtide.replicas.engine.workload_changes import StatefulSetView
 from springtide.replicas.member.context import MemberContext
 from springtide.replicas.member.decision_runner import DecisionRunner

@@ -28,7 +28,7 @@ from springtide.state.checks.pods import PodChecks, has_hidden_request
 from springtide.state.checks.snapshot_losses import lost_pods, snapshot_problems
 from springtide.state.queues.admission import (
     AdmittedState,
-    HoldExplainer,
+    GateExplainer,
 )
 from springtide.wire.documents import DecodedInput
 
@@ -222,7 +222,7 @@ def missing_cluster(decoded: DecodedInput) -> Iterator[InputProblem]:
 
 def _undecided_jobs(decoded: DecodedInput, held: Iterable[Admission]) -> Iterator[InputProblem]:
     """Yield what `queued_problems` would, for jobs whose pods were only named."""
-    explain = HoldExplainer().explain
+    explain = GateExplainer().explain
     affected: dict[str, list[str]] = defaultdict(list)
     for admission in held:
         if admission.state is AdmissionState.UNKNOWN:

@@ -37,7 +37,7 @@ from springtide.state.gang_evictions import is_volcano
 from springtide.state.gangs.definition import GangDefinition, define_gangs
 from springtide.state.pod_owners import PodOwners
 from springtide.state.pods import template_key
-from springtide.state.queues.admission import AdmittedState, describe_hold
+from springtide.state.queues.admission import AdmittedState, describe_admission
 from springtide.state.timeline.scheduler_activity import SchedulerActivity
 from springtide.state.unknown_fields import REMEDY as UNKNOWN_FIELD_REMEDY
 from springtide.state.unknown_fields import UnknownFields, describe_unknown
@@ -332,7 +332,7 @@ class PodChecks:
     def _admission_gaps(self, pod: Pod) -> Iterator[Gap]:
         admission = self._state.admissions.get(pod.uid)
         if admission and admission.state is AdmissionState.UNKNOWN:
-            message = f"it {describe_hold(admission)}. {admission.remedy}".rstrip()
+            message = f"it {describe_admission(admission)}. {admission.remedy}".rstrip()
             yield Gap(message, admission.missing_kinds)
         elif admission and admission.caveat:
             yield Gap(admission.caveat)

@@ -36,9 +36,9 @@ from springtide.model.admission import (
 )
 from springtide.model.capacity_request import ProvisioningRequest, RequestState
 from springtide.model.kueue import MULTIKUEUE, PROVISIONING, Flavor, PodSetAssignment, Workload
-from springtide.state.kueue.holds import Hold, never, unknown, waiting
 from springtide.state.kueue.jobs import Job, workload_finder
 from springtide.state.kueue.queues import KueueQueues
+from springtide.state.kueue.refusals import Refusal, never, unknown, waiting
 from springtide.state.kueue.room import growing_flavors
 from springtide.state.kueue.waiting import WaitingLine
 from springtide.wire.documents import DecodedInput
@@ -76,10 +76,13 @@ class KueueDecisions:
         }
         self._flavor_of = cache(self._merged_flavor)
         # Workloads are told apart by identity: those of new jobs may share a name.
-        self._outcomes: dict[int, Entry | Hold] = {}
+        self._outcomes: dict[int, Entry | Refusal] = {}
         replaced = {id(job.replaces) for job in jobs}
         stored = (w for w in objects.workloads if not w.has_quota and id(w) not in replaced)
-        for workload in (*stored, *(job.workload for job in jobs if job.is_new and not job.hold)):
+        for workload in (
+            *stored,
+            *(job.workload for job in jobs if job.is_new and not job.refusal),
+        ):
             self._outcomes[id(workload)] = self._enqueue(workload)
         self._entries = entries = [e for e in self._outcomes.values() if isinstance(e, Entry)]
         fair = fair_sharing_entries(entries)
@@ -95,13 +98,13 @@ class KueueDecisions:
         """Yield the decisions on the jobs: now, or once all `victims` have been evicted."""
         for job in self._jobs:
             workload = job.workload
-            if job.hold:
-                yield self._held(job, job.hold)
+            if job.refusal:
+                yield self._held(job, job.refusal)
             elif workload.has_quota and workload.uid in self._stopping and not after_preemption:
                 yield self._preempting(job, self._stopping[workload.uid].values())
             elif workload.has_quota:
                 yield from self._admitted(job, workload.cluster_queue, workload.assignments)
-            elif isinstance(outcome := self._outcomes[id(workload)], Hold):
+            elif isinstance(outcome := self._outcomes[id(workload)], Refusal):
                 yield self._held(job, outcome)
             else:
                 yield from self._decide(job, outcome, after_preemption=after_preemption)
@@ -177,7 +180,7 @@ class KueueDecisions:
         for entry in self._line.admitted_without(ended):
             workload, queue = entry.workload, entry.queue
             job, before = self._by_workload.get(id(workload), (None, None))
-            if job is None or job.hold or before in self._doubts or not entry.is_whole:
+            if job is None or job.refusal or before in self._doubts or not entry.is_whole:
                 continue
             if self.queues.request_doubt(workload, queue) or self.queues.blind_spot(queue):
                 continue
@@ -206,7 +209,7 @@ class KueueDecisions:
         for held in sorted(named, key=lambda job: queue_order(job.workload)):
             job = Job(workload=held.workload, pods={}, keys=held.pods)
             outcome = self._outcomes[id(held.workload)]
-            if isinstance(outcome, Hold):
+            if isinstance(outcome, Refusal):
                 yield self._held(job, outcome)
             else:
                 (admission,) = self._decide(job, outcome)
@@ -224,9 +227,9 @@ class KueueDecisions:
             }
         for name, spec in sorted(self._objects.cluster_queues.items()):
             queue = states.get(name)
-            hold = self.queues.stopped(name) or (queue and self.queues.blind_spot(queue))
-            if queue and queue.pending and not hold:
-                hold = waiting(f"{queue.pending[0].workload.label} blocks the queue")
+            refusal = self.queues.stopped(name) or (queue and self.queues.blind_spot(queue))
+            if queue and queue.pending and not refusal:
+                refusal = waiting(f"{queue.pending[0].workload.label} blocks the queue")
             for key in spec.quotas:
                 flavor = self._flavor_of(key[:1])
                 yield QueueQuota(
@@ -235,28 +238,28 @@ class KueueDecisions:
                     flavor=key[0],
                     resource=key[1],
                     used=used.get(name, {}).get(key, 0),
-                    available=left[name][key] if queue and not hold else 0,
+                    available=left[name][key] if queue and not refusal else 0,
                     node_selector=flavor.node_labels,
                     tolerations=flavor.tolerations,
-                    problem=hold.cause if hold else "",
+                    problem=refusal.cause if refusal else "",
                 )
 
-    def _enqueue(self, workload: Workload) -> Entry | Hold:
+    def _enqueue(self, workload: Workload) -> Entry | Refusal:
         queue = self.queues.resolve(workload.namespace, workload.queue)
-        if isinstance(queue, Hold):
+        if isinstance(queue, Refusal):
             return queue
         if not workload.is_active:
             remedy = f"Set spec.active of Workload {workload.name} to true."
             return never("its Workload is deactivated", remedy)
-        if workload.hold:
-            return waiting(workload.hold)
+        if workload.refusal:
+            return waiting(workload.refusal)
         if workload.is_elastic:
             return unknown("it resizes a running job, which is not evaluated")
         # What Kueue has said may no longer hold once a queue is changed.
         if self._objects.has_changes:
             workload = replace(workload, message="")
         charged = self.queues.with_devices(workload)
-        if isinstance(charged, Hold):
+        if isinstance(charged, Refusal):
             return charged
         return Entry(charged, queue, may_preempt=queue.preempts and self._may_preempt(workload))
 
@@ -277,7 +280,7 @@ class KueueDecisions:
             self._shape(item): item.queued
             for item in workloads
             if item.message and not item.is_preempting
-            if item.is_active and not (item.has_quota or item.hold)
+            if item.is_active and not (item.has_quota or item.refusal)
         }
 
     def _shape(self, workload: Workload) -> Hashable:
@@ -291,15 +294,15 @@ class KueueDecisions:
     ) -> Iterator[Admission]:
         queue, workload = entry.queue, entry.workload
         attempt = entry.admitted or self._needing_nodes.get(entry)
-        if hold := self.queues.request_doubt(workload, queue) or _uneven_slices(entry, attempt):
-            yield self._held(job, hold)
+        if refusal := self.queues.request_doubt(workload, queue) or _uneven_slices(entry, attempt):
+            yield self._held(job, refusal)
         elif not job.is_ordered and depends_on_order(entry):
             cause = "which of its pods get which flavor depends on a hash"
             yield self._held(job, unknown(cause, "Select one flavor's nodes in each pod."))
         elif attempt is None:
             yield self._rejected(job, entry)
-        elif hold := self._admission_doubt(job, entry, attempt):
-            yield self._held(job, hold)
+        elif refusal := self._admission_doubt(job, entry, attempt):
+            yield self._held(job, refusal)
         elif entry.admitted and entry.victims and not after_preemption:
             yield self._preempting(job, (item.workload for item in entry.victims))
         else:
@@ -308,8 +311,8 @@ class KueueDecisions:
 
     def _preempting(self, job: Job, victims: Iterable[Workload]) -> Admission:
         names = {item.full_label: item.label for item in victims}
-        hold = waiting(f"Kueue preempts {join_truncated(list(names.values()))} first")
-        return replace(self._held(job, hold), victims=tuple(names))
+        refusal = waiting(f"Kueue preempts {join_truncated(list(names.values()))} first")
+        return replace(self._held(job, refusal), victims=tuple(names))
 
     def _rejected(self, job: Job, entry: Entry) -> Admission:
         queue, pod_sets = entry.queue, entry.workload.pod_sets
@@ -322,20 +325,20 @@ class KueueDecisions:
         shortfalls = self._explainer.shortfalls(queue, pod_sets)
         room = "" if shortfalls or behind else self._explainer.missing_room(queue, pod_sets)
         if doubt := self._doubts.get(entry):
-            hold = unknown(f"{room or 'it lacks quota'}, but {doubt}", _watch(job.workload))
+            refusal = unknown(f"{room or 'it lacks quota'}, but {doubt}", _watch(job.workload))
         elif entry.behind and (blocked := self._blocked(queue, entry.behind, shortfalls)):
             return self._held(job, blocked, behind=behind)
         elif behind:
-            hold = waiting(f"{behind} is ahead of it", _watch(job.workload))
+            refusal = waiting(f"{behind} is ahead of it", _watch(job.workload))
         elif room:
             return replace(self._held(job, waiting(room)), lacks_room=True)
         else:
-            hold = _NO_QUOTA
-        return self._held(job, hold, shortfalls, behind)
+            refusal = _NO_QUOTA
+        return self._held(job, refusal, shortfalls, behind)
 
     def _blocked(
         self, queue: QueueState, head: Workload, shortfalls: Sequence[QuotaShortfall]
-    ) -> Hold | None:
+    ) -> Refusal | None:
         """Return why a job is behind `head`, unless it is simply not its turn."""
         other = self.queues.resolve(head.namespace, head.queue)
         if other is queue and (obstacle := self._explainer.obstacle(queue, head.pod_sets)):
@@ -359,11 +362,11 @@ class KueueDecisions:
             return ""
         return f" The input has no Cohort {cohort}; if the cluster has one, add it."
 
-    def _admission_doubt(self, job: Job, entry: Entry, attempt: Attempt) -> Hold | None:
+    def _admission_doubt(self, job: Job, entry: Entry, attempt: Attempt) -> Refusal | None:
         """Return why a job for which there is quota may not be admitted all the same."""
         workload = entry.workload
-        if hold := self.queues.blind_spot(entry.queue):
-            return hold
+        if refusal := self.queues.blind_spot(entry.queue):
+            return refusal
         if doubt := self._doubts.get(entry):
             return unknown(f"there is quota for it, but {doubt}", _watch(workload))
         if self.queues.config.blocks_until_ready and self._unready:
@@ -372,8 +375,8 @@ class KueueDecisions:
         is_unplaced = self._flavor_of(attempt.flavors).topology and not attempt.placements
         return None if is_unplaced or entry.victims else self._contradiction(job, workload)
 
-    def _contradiction(self, job: Job, workload: Workload) -> Hold | None:
-        """Return a hold if the job is in the cluster, where Kueue should have admitted it already."""
+    def _contradiction(self, job: Job, workload: Workload) -> Refusal | None:
+        """Return a refusal if the job is in the cluster, where Kueue should have admitted it already."""
         if workload.message:
             return unknown(
                 "the input shows quota for it, but Kueue has found none", _watch(workload)
@@ -393,7 +396,9 @@ class KueueDecisions:
         entry: Entry | None = None,
     ) -> Iterator[Admission]:
         flavors = {flavor for item in assignments for flavor in item.flavors}
-        check = None if job.is_released else self._check_hold(job.workload, cluster_queue, flavors)
+        check = (
+            None if job.is_released else self._check_refusal(job.workload, cluster_queue, flavors)
+        )
         if check and (check.state is not AdmissionState.ADMITTED or job.is_gated):
             is_known = check.state is AdmissionState.ADMITTED
             yield self._held(job, waiting(check.cause) if is_known else check)
@@ -503,7 +508,9 @@ class KueueDecisions:
             (p.spec.tolerations for p in pod_sets if p.name == role or not pod_sets[1:]), None
         )
 
-    def _check_hold(self, workload: Workload, cluster_queue: str, flavors: set[str]) -> Hold | None:
+    def _check_refusal(
+        self, workload: Workload, cluster_queue: str, flavors: set[str]
+    ) -> Refusal | None:
         """Return what admission checks do to a job that has quota; `ADMITTED` if it needs only nodes."""
         queue = self._objects.cluster_queues.get(cluster_queue)
         required = [
@@ -514,7 +521,7 @@ class KueueDecisions:
         pending = (
             dict(workload.pending_checks) if workload.has_quota else dict.fromkeys(required, "")
         )
-        hold = None
+        refusal = None
         for name in dict.fromkeys((*required, *pending)):
             check = self._objects.checks.get(name)
             controller = check.controller if check else ""
@@ -531,8 +538,8 @@ class KueueDecisions:
                 if request and workload.has_quota and not request.is_open:
                     return waiting(f"its {request.kind} {request.name} has ended{quote}")
                 if not (request and workload.has_quota and self._is_served(request)):
-                    hold = Hold(AdmissionState.ADMITTED, cause)
-        return hold
+                    refusal = Refusal(AdmissionState.ADMITTED, cause)
+        return refusal
 
     def _is_served(self, request: ProvisioningRequest) -> bool:
         """Return whether a request passes as soon as the nodes that its pods need are there."""
@@ -543,23 +550,27 @@ class KueueDecisions:
         )
 
     def _held(
-        self, job: Job, hold: Hold, shortfalls: tuple[QuotaShortfall, ...] = (), behind: str = ""
+        self,
+        job: Job,
+        refusal: Refusal,
+        shortfalls: tuple[QuotaShortfall, ...] = (),
+        behind: str = "",
     ) -> Admission:
         workload = job.workload
         queue = f"{workload.namespace}/{workload.queue}"
         reason = f"waits for Kueue's queue {queue}" if workload.queue else "waits for Kueue"
         local = self._objects.local_queues.get((workload.namespace, workload.queue))
-        if local and f"ClusterQueue {local.cluster_queue}" not in hold.cause:
+        if local and f"ClusterQueue {local.cluster_queue}" not in refusal.cause:
             reason += f" (ClusterQueue {local.cluster_queue})"
-        if hold.cause:
-            reason += _JOINTS[hold.state] + hold.cause
-        remedy, kinds = hold.remedy, hold.kinds
+        if refusal.cause:
+            reason += _JOINTS[refusal.state] + refusal.cause
+        remedy, kinds = refusal.remedy, refusal.kinds
         # A job that is known to wait gets no nodes, whatever the input lacks.
         if kinds and (job.is_gated or not job.is_new):
             hint = f"Add the output of `kubectl get {','.join(kinds)} -A -o json` to the input."
             remedy, kinds = f"{remedy} {hint}".lstrip(), ()
         return Admission(
-            state=hold.state,
+            state=refusal.state,
             system=SYSTEM,
             queue=queue,
             pods=_uids(job),
@@ -568,8 +579,8 @@ class KueueDecisions:
             shortfalls=shortfalls,
             behind=behind,
             missing_kinds=kinds,
-            cause=hold.cause,
-            outlook=hold.outlook,
+            cause=refusal.cause,
+            outlook=refusal.outlook,
             quote=workload.message,
             quota_queue=local.cluster_queue if local else "",
             later_tolerations=self._flavor_tolerations(local.cluster_queue) if local else (),
@@ -590,8 +601,8 @@ class KueueDecisions:
         )
 
 
-def _uneven_slices(entry: Entry, attempt: Attempt | None) -> Hold | None:
-    """Return a hold if a pod set has a last, incomplete slice, whose domain is not predicted."""
+def _uneven_slices(entry: Entry, attempt: Attempt | None) -> Refusal | None:
+    """Return a refusal if a pod set has a last, incomplete slice, whose domain is not predicted."""
     for item in attempt.demand.pod_sets if attempt else entry.workload.pod_sets:
         for _, size in item.topology.slices[:1]:
             if size > 0 and (rest := item.count % size) and (attempt or item.min_count is None):

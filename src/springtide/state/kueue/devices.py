@@ -11,7 +11,7 @@ from springtide.model.kueue import KueueConfig
 from springtide.model.pod import PodClaim, PodSpec
 from springtide.model.resource_claims import ALL, ClaimDeviceRequest, ClaimRequest, ExactRequest
 from springtide.model.resources import AmountList, amount
-from springtide.state.kueue.holds import CONFIG_HINT, Hold, lacking, never, unknown
+from springtide.state.kueue.refusals import CONFIG_HINT, Refusal, lacking, never, unknown
 from springtide.wire.documents import DecodedInput
 
 
@@ -27,17 +27,17 @@ class DeviceCharges:
         self._lacks_classes = not (has_all_classes or objects.classes)
         self.requests = cache(self._requests)
 
-    def _requests(self, namespace: str, spec: PodSpec) -> AmountList | Hold | None:
+    def _requests(self, namespace: str, spec: PodSpec) -> AmountList | Refusal | None:
         """Return all that one pod is charged, or None if no DeviceClass changes that."""
         mapped = self._mapped_resources(spec)
-        if isinstance(mapped, Hold):
+        if isinstance(mapped, Refusal):
             return mapped
         if not (mapped or spec.device_claims):
             return None
         devices: Counter[str] = Counter()
         for reference in spec.device_claims:
             claimed = self._claimed(namespace, reference)
-            if isinstance(claimed, Hold):
+            if isinstance(claimed, Refusal):
                 return claimed
             devices.update(claimed)
         charged = dict(charged_requests(spec, self._config))
@@ -48,7 +48,7 @@ class DeviceCharges:
             charged[name] = charged.get(name, 0) + amount(name, Quantity(nano=count * NANO))
         return tuple(sorted(charged.items()))
 
-    def _mapped_resources(self, spec: PodSpec) -> dict[str, str] | Hold:
+    def _mapped_resources(self, spec: PodSpec) -> dict[str, str] | Refusal:
         """Return the name under which Kueue charges each extended resource that it maps."""
         config, mapped = self._config, {}
         is_mapping = config.maps_extended and bool(config.device_resources)
@@ -67,7 +67,7 @@ class DeviceCharges:
                     return _uncounted(device_class.name)
         return mapped
 
-    def _claimed(self, namespace: str, reference: PodClaim) -> Counter[str] | Hold:
+    def _claimed(self, namespace: str, reference: PodClaim) -> Counter[str] | Refusal:
         """Return the number of devices that a claim is charged, by resource."""
         if not self._has_config:
             cause = "the quota of its device claims depends on Kueue's deviceClassMappings"
@@ -88,7 +88,7 @@ class DeviceCharges:
         has_selectors = False
         for entry in template.content.requests:
             charge = self._charge(entry, label)
-            if isinstance(charge, Hold):
+            if isinstance(charge, Refusal):
                 return charge
             devices.update(charge)
             has_selectors |= all(item.selectors for item in _alternatives(entry))
@@ -99,7 +99,7 @@ class DeviceCharges:
             )
         return devices
 
-    def _charge(self, entry: ClaimRequest, label: str) -> dict[str, int] | Hold:
+    def _charge(self, entry: ClaimRequest, label: str) -> dict[str, int] | Refusal:
         """Return the charge for one request, as `chargesForClaimSpec` does."""
         charges = set[tuple[str, int]]()
         for request in _alternatives(entry):
@@ -132,7 +132,7 @@ def _alternatives(entry: ClaimRequest) -> tuple[ClaimDeviceRequest, ...]:
     return (entry.request,) if isinstance(entry, ExactRequest) else entry.alternatives
 
 
-def _uncounted(class_name: str) -> Hold:
+def _uncounted(class_name: str) -> Refusal:
     return unknown(
         f"the `sources` of Kueue's mapping of DeviceClass {class_name} are not evaluated"
     )

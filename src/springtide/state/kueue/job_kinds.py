@@ -2,7 +2,7 @@
 
 from contextlib import suppress
 
-from springtide.state.kueue.holds import Hold, never
+from springtide.state.kueue.refusals import Refusal, never
 from springtide.wire.errors import MalformedObjectError
 from springtide.wire.k8s import schema
 from springtide.wire.k8s.controllers.fields import to_field
@@ -10,7 +10,7 @@ from springtide.wire.k8s.controllers.table import row_of
 from springtide.wire.k8s.workloads import WorkloadEntry
 
 
-def webhook_hold(owner: WorkloadEntry | None) -> Hold | None:
+def webhook_refusal(owner: WorkloadEntry | None) -> Refusal | None:
     """Return why Kueue's webhook rejects the manifest of a job that it manages."""
     if owner and owner.is_manifest and isinstance(owner.workload, schema.CustomResource):
         with suppress(MalformedObjectError):

@@ -15,9 +15,9 @@ from springtide.base.kueue_keys import GROUP_NAME
 from springtide.model.capacity_request import virtual_owner
 from springtide.model.kueue import KueueConfig, KueueObjects, PodSet, Workload
 from springtide.model.pod import Pod, PodSpec
-from springtide.state.kueue.holds import Hold, lacking, unknown, waiting
-from springtide.state.kueue.job_kinds import child_job_labels, webhook_hold
+from springtide.state.kueue.job_kinds import child_job_labels, webhook_refusal
 from springtide.state.kueue.queues import namespace_labels
+from springtide.state.kueue.refusals import Refusal, lacking, unknown, waiting
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
@@ -46,7 +46,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     - `is_submitted`: the job is in the cluster already
     - `is_ordered`: the order of its pod sets is known; Kueue sorts those of a pod group by a hash
     - `is_gated`, `is_released`: its pods exist, and wait for Kueue or have been admitted
-    - `hold`: why it is not evaluated at all
+    - `refusal`: why it is not evaluated at all
     - `keys`: those of its pods, if they were only named
     """
 
@@ -58,7 +58,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     is_gated: bool = False
     is_released: bool = False
     replaces: Workload | None = None
-    hold: Hold | None = None
+    refusal: Refusal | None = None
     keys: tuple[str, ...] = ()
 
 
@@ -138,11 +138,11 @@ class _JobFinder:
             labels[kueue_keys.PRIORITY_LABEL] = kueue_keys.DEFAULT_PRIORITY_CLASS
         for members in _split(pods, framework, is_group=bool(_group(first))):
             job = self._new_job(members, None if framework in _PER_POD else owner, labels, queue)
-            hold = webhook_hold(owner) or self._hold(job, labels, stored)
-            hold = hold or _annotation_hold(members, owner)
+            refusal = webhook_refusal(owner) or self._refusal(job, labels, stored)
+            refusal = refusal or _annotation_refusal(members, owner)
             if kueue_keys.PRIORITY_LABEL not in labels:
-                hold = hold or self._run_policy_hold(owner)
-            yield replace(job, hold=hold, replaces=stored)
+                refusal = refusal or self._run_policy_refusal(owner)
+            yield replace(job, refusal=refusal, replaces=stored)
 
     @cached_property
     def _has_default_class(self) -> bool:
@@ -271,7 +271,9 @@ class _JobFinder:
             init_containers=tuple(c for c in pod.spec.init_containers if c.name not in _UNCOUNTED),
         )
 
-    def _hold(self, job: Job, labels: Mapping[str, str], stored: Workload | None) -> Hold | None:
+    def _refusal(
+        self, job: Job, labels: Mapping[str, str], stored: Workload | None
+    ) -> Refusal | None:
         first, *_ = pods = [pod for members in job.pods.values() for pod in members]
         broken = self._objects.unusable_jobs
         if problem := broken.get(first.uid) or broken.get(first.owner.uid if first.owner else ""):
@@ -286,15 +288,15 @@ class _JobFinder:
             if first.annotations.get(kueue_keys.FAST_ADMISSION) == "true":
                 return _unmodelled(kueue_keys.FAST_ADMISSION)
             return waiting(f"its group has {len(pods)} of {size} pods", "Create the other pods.")
-        return self._priority_hold(labels.get(kueue_keys.PRIORITY_LABEL, ""))
+        return self._priority_refusal(labels.get(kueue_keys.PRIORITY_LABEL, ""))
 
-    def _run_policy_hold(self, owner: WorkloadEntry | None) -> Hold | None:
+    def _run_policy_refusal(self, owner: WorkloadEntry | None) -> Refusal | None:
         name = _run_policy_class(owner) if owner else ""
         if not name or name in dict(self._decoded.priority_classes):
             return None
         return unknown(f"PriorityClass {name} is not in the input", kinds=("priorityclasses",))
 
-    def _priority_hold(self, priority_class: str) -> Hold | None:
+    def _priority_refusal(self, priority_class: str) -> Refusal | None:
         objects, name = self._objects, f"WorkloadPriorityClass/{priority_class}"
         if not (priority_class and objects.cluster_queues) or priority_class in objects.priorities:
             return None
@@ -315,7 +317,7 @@ def _run_policy_class(owner: WorkloadEntry) -> str:
     return ""
 
 
-def _annotation_hold(pods: Sequence[Pod], owner: WorkloadEntry | None) -> Hold | None:
+def _annotation_refusal(pods: Sequence[Pod], owner: WorkloadEntry | None) -> Refusal | None:
     annotations = owner.workload.metadata.annotations if owner else pods[0].annotations
     if gate := annotations.get(kueue_keys.GATED_BY):
         return waiting(f"its admission is gated by {gate}")
@@ -324,7 +326,7 @@ def _annotation_hold(pods: Sequence[Pod], owner: WorkloadEntry | None) -> Hold |
     return None
 
 
-def _unmodelled(annotation: str) -> Hold:
+def _unmodelled(annotation: str) -> Refusal:
     return unknown(f"it has the annotation {annotation}, which is not modelled")
 
 

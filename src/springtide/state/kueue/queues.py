@@ -17,7 +17,7 @@ from springtide.model.admission import AdmissionState
 from springtide.model.kueue import ClusterQueue, KueueConfig, KueueObjects, Workload
 from springtide.model.pod import Pod
 from springtide.state.kueue.devices import DeviceCharges
-from springtide.state.kueue.holds import CONFIG_HINT, Hold, lacking, never, outage, unknown
+from springtide.state.kueue.refusals import CONFIG_HINT, Refusal, lacking, never, outage, unknown
 from springtide.state.kueue.room import FlavorRoom
 from springtide.state.pod_owners import PodOwners
 from springtide.wire.documents import DecodedInput
@@ -62,7 +62,7 @@ class KueueQueues:
         self.stopped = cache(self._stopped)
         self.blind_spot = cache(self._blind_spot)
 
-    def with_devices(self, workload: Workload) -> Workload | Hold:
+    def with_devices(self, workload: Workload) -> Workload | Refusal:
         """Return a Workload with what Kueue charges for its DRA devices, or why Kueue refuses them.
 
         A charge that is not known is left to `request_doubt`.
@@ -72,7 +72,7 @@ class KueueQueues:
             if pod_set.requests is not None:
                 continue
             charged = self._devices.requests(workload.namespace, pod_set.spec)
-            if isinstance(charged, Hold):
+            if isinstance(charged, Refusal):
                 if charged.state is not AdmissionState.UNKNOWN:
                     return charged
             elif charged is not None:
@@ -81,13 +81,13 @@ class KueueQueues:
             return workload
         return replace(workload, pod_sets=tuple(pod_sets))
 
-    def request_doubt(self, workload: Workload, queue: QueueState) -> Hold | None:
+    def request_doubt(self, workload: Workload, queue: QueueState) -> Refusal | None:
         """Return why it is not known what Kueue charges for a Workload."""
         for pod_set in workload.pod_sets:
             if pod_set.requests is not None:
                 continue
             charged = self._devices.requests(workload.namespace, pod_set.spec)
-            if isinstance(charged, Hold):
+            if isinstance(charged, Refusal):
                 return charged
             changed, added = self._unexplained_resources
             if (changed or added) and (
@@ -100,7 +100,7 @@ class KueueQueues:
                 return unknown(cause, CONFIG_HINT)
         return None
 
-    def transformation_doubt(self, workload: Workload, queue: QueueState) -> Hold | None:
+    def transformation_doubt(self, workload: Workload, queue: QueueState) -> Refusal | None:
         """Return why a request without quota may be charged as another resource."""
         is_recorded = any(item.requests is not None for item in workload.pod_sets)
         if self._decoded.kueue_config or is_recorded or workload.message:
@@ -135,7 +135,7 @@ class KueueQueues:
         name = labels.get(kueue_keys.QUEUE_LABEL) or pod.labels.get(kueue_keys.QUEUE_LABEL, "")
         return pod.labels.get(kueue_keys.ADMITTED_BY) or self._cluster_queue(pod.namespace, name)
 
-    def _resolve(self, namespace: str, name: str) -> QueueState | Hold:
+    def _resolve(self, namespace: str, name: str) -> QueueState | Refusal:
         """Return the ClusterQueue in which the jobs of a LocalQueue compete."""
         if not name:
             return never(
@@ -144,19 +144,21 @@ class KueueQueues:
             )
         local = self.objects.local_queues.get((namespace, name))
         if local is None:
-            hold = self._absent("LocalQueue", f"{namespace}/{name}")
-            is_unexpected = hold.state is AdmissionState.NEVER or self.objects.local_queues
+            refusal = self._absent("LocalQueue", f"{namespace}/{name}")
+            is_unexpected = refusal.state is AdmissionState.NEVER or self.objects.local_queues
             remedy = f"Create it in namespace {namespace}, or correct the label {kueue_keys.QUEUE_LABEL}."
             is_malformed = f"LocalQueue/{namespace}/{name}" in self.objects.malformed
-            return hold._replace(remedy=remedy) if is_unexpected and not is_malformed else hold
+            return (
+                refusal._replace(remedy=remedy) if is_unexpected and not is_malformed else refusal
+            )
         if local.stop_policy:
             return _stop(f"LocalQueue {name}", local.stop_policy)
         if stopped := self.stopped(local.cluster_queue):
             return stopped
         queue = self.states[local.cluster_queue]
-        return self._namespace_hold(queue, namespace) or queue
+        return self._namespace_refusal(queue, namespace) or queue
 
-    def _namespace_hold(self, queue: QueueState, namespace: str) -> Hold | None:
+    def _namespace_refusal(self, queue: QueueState, namespace: str) -> Refusal | None:
         selector = queue.spec.namespaces
         labels = namespace_labels(self._decoded, namespace, selector)
         if labels is None:
@@ -171,7 +173,7 @@ class KueueQueues:
             )
         return None
 
-    def _stopped(self, name: str) -> Hold | None:
+    def _stopped(self, name: str) -> Refusal | None:
         """Return why a ClusterQueue admits nothing, or why that is not known."""
         objects = self.objects
         if self.config.problem:
@@ -181,8 +183,8 @@ class KueueQueues:
         queue = objects.cluster_queues.get(name)
         if queue is None:
             return self._absent("ClusterQueue", name)
-        if hold := self._inactive(queue):
-            return hold
+        if refusal := self._inactive(queue):
+            return refusal
         if cause := self._unmodelled.get(self.states[name].node.path[-1]):
             return unknown(f"{cause}, which is not modelled")
         return None
@@ -207,14 +209,14 @@ class KueueQueues:
                     found.setdefault(self.states[name].node.path[-1], cause)
         return found
 
-    def _inactive(self, queue: ClusterQueue) -> Hold | None:
+    def _inactive(self, queue: ClusterQueue) -> Refusal | None:
         objects, name = self.objects, queue.name
         if queue.stop_policy:
             return _stop(f"ClusterQueue {name}", queue.stop_policy)
         # What is merely not in the input is a blind spot: the quota may decide without it.
-        for hold in self._absent_references(queue):
-            if not hold.kinds:
-                return hold
+        for refusal in self._absent_references(queue):
+            if not refusal.kinds:
+                return refusal
         remedy = f"`kubectl describe clusterqueue {name}` shows its conditions."
         for check in queue.checks:
             if check in objects.checks and not objects.checks[check].is_active:
@@ -223,10 +225,10 @@ class KueueQueues:
             return outage(f'ClusterQueue {name} is inactive ("{queue.inactive}")', remedy)
         return None
 
-    def _blind_spot(self, queue: QueueState) -> Hold | None:
+    def _blind_spot(self, queue: QueueState) -> Refusal | None:
         """Return what the input lacks to be sure that a job which fits the queue is admitted."""
-        if hold := next(self._absent_references(queue.spec), None):
-            return hold
+        if refusal := next(self._absent_references(queue.spec), None):
+            return refusal
         if self._has_all_workloads:
             return None
         for other in queue.tree:
@@ -241,7 +243,7 @@ class KueueQueues:
                 return unknown(cause, kinds=kueue_keys.RESOURCES)
         return None
 
-    def _absent_references(self, queue: ClusterQueue) -> Iterator[Hold]:
+    def _absent_references(self, queue: ClusterQueue) -> Iterator[Refusal]:
         objects = self.objects
         for name in queue.flavors:
             flavor = objects.flavors.get(name)
@@ -253,7 +255,7 @@ class KueueQueues:
             if name not in objects.checks:
                 yield self._absent("AdmissionCheck", name)
 
-    def _absent(self, kind: str, name: str) -> Hold:
+    def _absent(self, kind: str, name: str) -> Refusal:
         if problem := self.objects.malformed.get(f"{kind}/{name}"):
             return unknown(f"{kind} {name} cannot be read", problem)
         if self._is_listed(kind):
@@ -309,5 +311,5 @@ class KueueQueues:
         return changed, added
 
 
-def _stop(queue: str, policy: str) -> Hold:
+def _stop(queue: str, policy: str) -> Refusal:
     return outage(f"{queue} is stopped ({policy})", f"Set the stopPolicy of {queue} to None.")

@@ -77,7 +77,9 @@ class WaitingLine:
     def _in_backoff(self) -> list[tuple[Workload, QueueState]]:
         """Return the Workloads that Kueue has evicted and will queue again, with their queues."""
         workloads = self._queues.objects.workloads
-        held = (w for w in workloads if w.hold and w.evicted_at and w.is_active and not w.has_quota)
+        held = (
+            w for w in workloads if w.refusal and w.evicted_at and w.is_active and not w.has_quota
+        )
         queues = ((item, self._queues.resolve(item.namespace, item.queue)) for item in held)
         return [(item, queue) for item, queue in queues if isinstance(queue, QueueState)]
 

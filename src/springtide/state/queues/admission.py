@@ -74,7 +74,7 @@ class AdmittedState(ClusterState, frozen=True, kw_only=True):
 
     def queued(self) -> list[tuple[Pod, str]]:
         """Return the pods that their queue holds back, with the reason."""
-        explain = HoldExplainer().explain
+        explain = GateExplainer().explain
         return [(pod, explain(self.admissions[pod.uid])) for pod in self.held_pods()]
 
     def released(self) -> Self:
@@ -167,8 +167,8 @@ def _without_volcano_gates(decoded: DecodedInput, state: AdmittedState) -> Admit
     return replace(state, snapshot=_apply_updates(decoded, state.snapshot, updates))
 
 
-class HoldExplainer:
-    """Words each distinct hold once. Thousands of jobs may wait for the same quota."""
+class GateExplainer:
+    """Words each distinct reason of a queue once. Thousands of jobs may wait for the same quota."""
 
     def __init__(self) -> None:
         self._texts: dict[Hashable, tuple[str, Admission]] = {}
@@ -178,12 +178,14 @@ class HoldExplainer:
         # Shortfalls are slow to hash. The entry keeps them alive, on which their IDs depend.
         key = _WORDED_FIELDS(admission), *map(id, admission.shortfalls)
         if (entry := self._texts.get(key)) is None:
-            text = f"{describe_hold(admission)}. {admission.remedy}".rstrip()
+            text = f"{describe_admission(admission)}. {admission.remedy}".rstrip()
             entry = self._texts[key] = text, admission
         return entry[0]
 
 
-def describe_hold(admission: Admission, root: str = "", *, can_never: str = "can never") -> str:
+def describe_admission(
+    admission: Admission, root: str = "", *, can_never: str = "can never"
+) -> str:
     """Return why a queue holds pods back, as a clause that follows "it", with the `root` cause."""
     is_short = admission.state is AdmissionState.WAITING and admission.shortfalls
     text = _describe_shortfalls(admission) if is_short else admission.reason

@@ -25,7 +25,7 @@ from springtide.model.pod import Pod
 from springtide.wire import priorities as priority_expander
 from springtide.wire.documents import DecodedInput
 from springtide.wire.errors import MalformedObjectError
-from springtide.wire.k8s.capacity_holds import PoolRules, pool_rules
+from springtide.wire.k8s.disruption_rules import PoolRules, pool_rules
 from springtide.wire.pools.definitions import PoolDefinitions
 
 

@@ -22,8 +22,8 @@ from springtide.apps.autoscaler.simulation_types import Simulation
 from springtide.engine.scaledown.consolidation import Consolidation, is_busy
 from springtide.engine.scaledown.results import NodeRemoval, Unremovable, UnremovableReason
 from springtide.engine.scaledown.unneeded import UNREMOVABLE, UnneededNodes
-from springtide.state.pool_holds import SCHEDULE_STEP_S
-from springtide.wire.k8s.capacity_holds import Disruption
+from springtide.state.pool_budgets import SCHEDULE_STEP_S
+from springtide.wire.k8s.disruption_rules import Disruption
 
 _NO_DRAINS: Final = UNREMOVABLE[UnremovableReason.NO_DRAINS]
 _NOTHING: Final = Consolidation(removed=(), destinations={}, unremovable={}, utilization={})

@@ -34,9 +34,9 @@ from springtide.state.cache import ClusterCache
 from springtide.state.cluster_state import ClusterState
 from springtide.state.companion_pods import CompanionPods
 from springtide.state.node_managers import is_uninitialized, node_options
-from springtide.state.pool_holds import PoolHolds
+from springtide.state.pool_budgets import PoolBudgets
 from springtide.state.scale_down import prepaid_nodes, unrequested_use
-from springtide.wire.k8s.capacity_holds import Disruption, PoolRules
+from springtide.wire.k8s.disruption_rules import Disruption, PoolRules
 
 _CLUSTER_AUTOSCALER: Final = ScaleDownOptions()
 
@@ -63,7 +63,7 @@ class ServedNodes:
         self.cluster = cluster
         self._cache = cached
         self._settings = settings
-        self.pools = PoolHolds(inputs.pool_rules, cached.nodes.values(), now_s)
+        self.pools = PoolBudgets(inputs.pool_rules, cached.nodes.values(), now_s)
         self.workload = cache(self._workload_on)
         staying = cluster.group_of.keys() - cluster.deleting
         self.names = {name for name in staying if self.served_pods(name)}

@@ -23,7 +23,7 @@ from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.overlay import Overlay
 from springtide.model.pod import Pod
 from springtide.wire.autoscaler_status import DriftTimers, KeptNode
-from springtide.wire.k8s.capacity_holds import Disruption
+from springtide.wire.k8s.disruption_rules import Disruption
 
 _PASSING: Final = frozenset(
     {BlockingReason.BUDGET, UnremovableReason.RESERVED, UnremovableReason.POOL_BUDGET_USED}

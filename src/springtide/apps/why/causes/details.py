@@ -60,7 +60,7 @@ class CauseDetails:
     def queue(self, cause: Queue, wait: Wait | None) -> tuple[Queue, Wait | None]:
         """Add who holds the job's quota. Drop the time of its start if it would lack nodes then."""
         holders = self._cluster.holders
-        cause = replace(cause, idle=holders.idle(cause.hold))
+        cause = replace(cause, idle=holders.idle(cause.admission))
         if cause.idle or wait is None or not wait.must_end:
             return cause, wait
         # A long list gives no time without this check, and can do without the evidence.

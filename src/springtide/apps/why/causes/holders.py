@@ -33,11 +33,11 @@ class Holders:
         self._dra = evaluation.decoded.device_objects
         self._running = cache(self._running_in)
 
-    def idle(self, hold: Admission) -> IdleHolder | None:
+    def idle(self, admission: Admission) -> IdleHolder | None:
         """Return a job that has long held enough of the missing quota without getting its nodes."""
-        if not hold.shortfalls or not self._unscheduled:
+        if not admission.shortfalls or not self._unscheduled:
             return None
-        first = min(hold.shortfalls, key=lambda item: device_rank(item.resource))
+        first = min(admission.shortfalls, key=lambda item: device_rank(item.resource))
         for job, amount in first.holders:
             if amount < first.missing:
                 break

@@ -260,9 +260,9 @@ class JobCauses:
 
     def _queue_refuses(self) -> FoundCause | None:
         """The queue never admits the job, or its decision is unknown."""
-        for hold in self._holds:
-            if hold.state is not AdmissionState.WAITING:
-                return self._held(hold)
+        for admission in self._holds:
+            if admission.state is not AdmissionState.WAITING:
+                return self._held(admission)
         return None
 
     def _promised(self) -> FoundCause | None:
@@ -493,11 +493,11 @@ class JobCauses:
             return replace(cause, victims=self._victims)
         return cause
 
-    def _held(self, hold: Admission) -> FoundCause:
-        verdict = Verdict.WAITS_FOR_NODES if hold.lacks_room else _HELD[hold.state]
-        cause = Queue(verdict=verdict, hold=hold)
+    def _held(self, admission: Admission) -> FoundCause:
+        verdict = Verdict.WAITS_FOR_NODES if admission.lacks_room else _HELD[admission.state]
+        cause = Queue(verdict=verdict, admission=admission)
         if verdict is Verdict.NEVER:
-            return FoundCause(replace(cause, outlook=hold.outlook))
+            return FoundCause(replace(cause, outlook=admission.outlook))
         if verdict not in WAITING:
             return FoundCause(cause)
         cause, wait = self._details.queue(cause, self.wait)

@@ -13,7 +13,7 @@ from springtide.engine.explain.changes import ChangeKind
 from springtide.engine.scaleup.unschedulable import UnschedulablePods
 from springtide.model.admission import Admission, AdmissionState
 from springtide.model.device_requests import device_rank
-from springtide.state.queues.admission import describe_hold
+from springtide.state.queues.admission import describe_admission
 from springtide.state.reporting.text import join_words
 
 
@@ -27,7 +27,7 @@ class IdleHolder(msgspec.Struct, frozen=True, kw_only=True):
 class Queue(Cause, frozen=True, kw_only=True):
     """If it `lacks_room_then`, the jobs that must end free its quota, but no nodes for it."""
 
-    hold: Admission
+    admission: Admission
     idle: IdleHolder | None = None
     lacks_room_then: bool = False
     is_prediction: ClassVar[bool] = True
@@ -35,17 +35,17 @@ class Queue(Cause, frozen=True, kw_only=True):
 
     @property
     def queue_hold(self) -> Admission:
-        return self.hold
+        return self.admission
 
     @property
     def key(self) -> str:
-        lacking = sorted({item.resource for item in self.hold.shortfalls})
-        return " ".join((self.kind, self.hold.state, *lacking))
+        lacking = sorted({item.resource for item in self.admission.shortfalls})
+        return " ".join((self.kind, self.admission.state, *lacking))
 
     def describe(self, job: Diagnosis) -> str:
         idle = self.idle and f"; {self.idle.job} does not run, because {self.idle.reason}"
         can_never = "cannot" if job.may_pass else "can never"
-        return describe_hold(self.hold, idle or "", can_never=can_never)
+        return describe_admission(self.admission, idle or "", can_never=can_never)
 
     def evidence(self, job: Diagnosis) -> tuple[str, ...]:
         if not self.lacks_room_then:
@@ -55,16 +55,18 @@ class Queue(Cause, frozen=True, kw_only=True):
         return (f"Even then, {'too few nodes have' if job.pending[1:] else 'no node has'} {room}.",)
 
     def reason(self, _job: Diagnosis) -> str:
-        hold = self.hold
-        if hold.state is not AdmissionState.WAITING or not hold.shortfalls:
-            return hold.cause
+        admission = self.admission
+        if admission.state is not AdmissionState.WAITING or not admission.shortfalls:
+            return admission.cause
         if self.idle:
-            return f"{self.idle.job} uses the quota of the queue {hold.queue}, but does not run"
-        first = min(hold.shortfalls, key=lambda item: device_rank(item.resource))
+            return (
+                f"{self.idle.job} uses the quota of the queue {admission.queue}, but does not run"
+            )
+        first = min(admission.shortfalls, key=lambda item: device_rank(item.resource))
         missing = format_quantity(first.resource, first.missing, "more", rounding=ceil)
-        text = f"the queue {hold.queue} lacks quota for {missing}"
-        if hold.limit:
-            text = f"it needs {missing} of {hold.limit}"
+        text = f"the queue {admission.queue} lacks quota for {missing}"
+        if admission.limit:
+            text = f"it needs {missing} of {admission.limit}"
         return f"{text}; {len(first.holders)} jobs use it" if first.holders[1:] else text
 
     def counts_starting(self) -> bool:
@@ -73,16 +75,18 @@ class Queue(Cause, frozen=True, kw_only=True):
     def remedies(self, _job: Diagnosis) -> Sequence[Remedy]:
         if self.idle:
             text = f"Correct or delete {self.idle.job}"
-            if self.hold.system == "Kueue":
+            if self.admission.system == "Kueue":
                 text += "; Kueue's waitForPodsReady evicts such jobs"
             return quoted_remedy(f"{text}.")
-        return quoted_remedy(self.hold.remedy)
+        return quoted_remedy(self.admission.remedy)
 
     def advice(self, job: Diagnosis) -> Iterator[Advice]:
         # An incomplete result prints the queue's remedy itself.
         if not (job.doubt and self.verdict is Verdict.UNKNOWN):
             yield from super().advice(job)
-        if self.hold.shortfalls and not (self.remedies(job) or (job.wait and job.wait.must_end)):
+        if self.admission.shortfalls and not (
+            self.remedies(job) or (job.wait and job.wait.must_end)
+        ):
             text = "Wait for its turn, or raise that limit."
             yield Advice(kind=ChangeKind.RAISE_QUOTA.value, text=text)
 

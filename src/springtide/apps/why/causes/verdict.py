@@ -194,7 +194,7 @@ class JobEvaluator:
         if cause.verdict is Verdict.STARTS_NOW:
             cause = Preemption()
         workloads = kueue.victims()
-        names = dict.fromkeys(name for hold in holds for name in hold.victims)
+        names = dict.fromkeys(name for admission in holds for name in admission.victims)
         decoded = self._evaluation.decoded
         jobs = tuple(evicted_workload(name, workloads[name], decoded) for name in names)
         if cause.victims:

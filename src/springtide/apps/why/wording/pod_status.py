@@ -24,7 +24,7 @@ from springtide.state.checks.pods import has_hidden_request
 from springtide.state.cluster_state import ClusterState
 from springtide.state.devices.missed_allocation import missed_allocation
 from springtide.state.pod_owners import PodOwners
-from springtide.state.queues.admission import describe_hold
+from springtide.state.queues.admission import describe_admission
 from springtide.state.reporting.sections import GroupVerdict
 from springtide.state.timeline.containers import pod_failure
 from springtide.state.timeline.scheduler import SCHEDULER_ERROR
@@ -71,19 +71,19 @@ def _describe_failure(pod: Pod, now_s: float) -> tuple[str, str]:
     return f"{text}, and its status gives no reason", ""
 
 
-def with_hold(entry: PodWhy, hold: Admission) -> PodWhy:
+def with_hold(entry: PodWhy, admission: Admission) -> PodWhy:
     """Return the entry of a pod that its queue holds back, which no other change would start."""
-    text = f"It {describe_hold(hold)}."
+    text = f"It {describe_admission(admission)}."
     return replace(
         entry,
         state=State.QUEUED if entry.state is State.WAITING else entry.state,
         fits=False,
         answer=text,
-        chain=f"{text} {hold.remedy}".rstrip(),
+        chain=f"{text} {admission.remedy}".rstrip(),
         changes=(),
         groups=(),
         obstacle=None,
-        remedy=hold.remedy,
+        remedy=admission.remedy,
     )
 
 

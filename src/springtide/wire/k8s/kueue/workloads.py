@@ -103,7 +103,7 @@ class WorkloadConverter:
             job_kind=job.kind,
             owner_uids=(job.uid, *(owner.uid for owner in metadata.owner_references)),
             is_active=spec.active,
-            hold=_hold(metadata, status, met, unmet),
+            refusal=_refusal(metadata, status, met, unmet),
             message=(rejection.message or rejection.reason) if rejection else "",
             is_preempting=rejection is not None and _is_preempting(rejection),
             has_default_class=spec.priority_class_ref == _DEFAULT_CLASS,
@@ -326,7 +326,7 @@ def _json(raw: msgspec.Raw) -> bytes:
     return bytes(raw) if is_present(raw) else b""
 
 
-def _hold(
+def _refusal(
     metadata: Metadata,
     status: schema.WorkloadStatus,
     met: Mapping[str, Condition],

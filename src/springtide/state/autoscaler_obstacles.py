@@ -1,6 +1,6 @@
 """What keeps an autoscaler from removing the nodes that its rules let go.
 
-These nodes are still removable: a user can drain them, or repair what holds the autoscaler.
+These nodes are still removable: a user can drain them, or repair what stops the autoscaler.
 """
 
 from collections.abc import Collection
@@ -9,21 +9,21 @@ from springtide.engine.scaledown.inputs import ScaleDownInput
 from springtide.engine.scaledown.reuse import workload
 from springtide.model.node_labels import KARPENTER_POOL
 from springtide.state.evaluation import Evaluation
-from springtide.state.pool_holds import PoolHolds
+from springtide.state.pool_budgets import PoolBudgets
 from springtide.state.timeline.names import AUTOSCALER, KARPENTER
 from springtide.state.usage.availability import is_being_removed
-from springtide.wire.k8s.capacity_holds import Disruption
+from springtide.wire.k8s.disruption_rules import Disruption
 
 
-def autoscaler_holds(
+def autoscaler_obstacles(
     evaluation: Evaluation, cluster: ScaleDownInput, removable: Collection[str], now_s: float
 ) -> dict[str, str]:
     """Return by node why its autoscaler leaves it, as a sentence without its full stop."""
     if not removable:
         return {}
-    ledger, pools = cluster.tables.ledger, PoolHolds.of(evaluation.decoded)
+    ledger, pools = cluster.tables.ledger, PoolBudgets.of(evaluation.decoded)
     outages: dict[str, str] = {}
-    holds = {}
+    obstacles = {}
     for name in removable:
         node = ledger.nodes[ledger.rows[name]]
         if is_being_removed(node):
@@ -33,15 +33,15 @@ def autoscaler_holds(
         if actor not in outages:
             outages[actor] = evaluation.steps.autoscalers.outage(actor)
         if outages[actor]:
-            holds[name] = f"{actor} removes no node: {outages[actor]}"
+            obstacles[name] = f"{actor} removes no node: {outages[actor]}"
         elif pool in pools.rules:
             reason = Disruption.consolidation(is_empty=not workload(cluster, name, now_s))
             if cause := _used_up_budget(pools, pool, reason):
-                holds[name] = f"{actor} removes no node of {pool}: {cause}"
-    return holds
+                obstacles[name] = f"{actor} removes no node of {pool}: {cause}"
+    return obstacles
 
 
-def _used_up_budget(pools: PoolHolds, pool: str, reason: Disruption) -> str:
+def _used_up_budget(pools: PoolBudgets, pool: str, reason: Disruption) -> str:
     """Return which nodes leave no disruption."""
     allowed, nodes = pools.allowed(pool, reason), pools.disrupted(pool)
     not_ready = [node.name for node in nodes if not node.is_ready]

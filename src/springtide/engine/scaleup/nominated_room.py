@@ -14,7 +14,7 @@ from springtide.model.pod import Pod
 from springtide.model.resource_claims import HeldClaim
 
 
-def hold_room(pods: Iterable[Pod], tables: ClassTables, overlay: Overlay) -> None:
+def occupy_room(pods: Iterable[Pod], tables: ClassTables, overlay: Overlay) -> None:
     """Occupy the nominated room of the pods that have no place, even if it is not free yet."""
     ledger = overlay.ledger
     for pod in pods:
@@ -24,7 +24,7 @@ def hold_room(pods: Iterable[Pod], tables: ClassTables, overlay: Overlay) -> Non
             overlay.hold(replace(holding, uid=_room_uid(pod)))
 
 
-def hold_devices(pods: Iterable[Pod], tables: ClassTables, overlay: Overlay) -> None:
+def occupy_devices(pods: Iterable[Pod], tables: ClassTables, overlay: Overlay) -> None:
     """Add their DRA devices to the holdings that nominated pods have under their own UIDs."""
     for pod in pods:
         holding = overlay.ledger.holdings.get(pod.uid)

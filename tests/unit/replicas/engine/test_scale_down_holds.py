@@ -3,7 +3,12 @@
 import pytest
 
 from springtide.replicas.engine.evaluation import ReplicaCounts
-from springtide.replicas.engine.holds import HoldResult, apply_holds, clock_holds, gap_holds
+from springtide.replicas.engine.scale_down_holds import (
+    HoldResult,
+    apply_holds,
+    clock_holds,
+    gap_holds,
+)
 from springtide.replicas.model.limits import ReplicaLimits
 
 FIVE = ReplicaCounts(expect=5, current=5)

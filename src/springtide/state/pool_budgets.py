@@ -14,7 +14,7 @@ from springtide.state.node_managers import is_uninitialized
 from springtide.state.present import is_dated, present_s
 from springtide.state.usage.availability import is_being_removed
 from springtide.wire.documents import DecodedInput
-from springtide.wire.k8s.capacity_holds import Disruption, PoolBudget, PoolRules, pool_rules
+from springtide.wire.k8s.disruption_rules import Disruption, PoolBudget, PoolRules, pool_rules
 
 SCHEDULE_STEP_S: Final = 60
 """A budget begins and ends only on a whole minute."""
@@ -23,7 +23,7 @@ _HORIZON_S: Final = 366 * 86_400
 """A block of more periods in a row, or a longer one, is reported without its end."""
 
 
-class PoolHolds:
+class PoolBudgets:
     """`rules` is by the name of the pool. `nodes` are all those of the cluster.
 
     Schedules are evaluated for `now_s`. If that is unknown, one that may block a node does.
@@ -38,7 +38,7 @@ class PoolHolds:
 
     @classmethod
     def of(cls, decoded: DecodedInput) -> Self:
-        """Return the holds at the time at which an input was read."""
+        """Return the budgets at the time at which an input was read."""
         rules = dict(pool_rules(decoded.pool_objects))
         now_s = present_s(decoded) if rules and is_dated(decoded) else None
         return cls(rules, decoded.nodes, now_s)

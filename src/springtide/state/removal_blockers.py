@@ -1,6 +1,6 @@
 """What keeps a node that the scale-down rules would let go.
 
-A node is held if its pool forbids disruption, if it is still starting, if a pod waits for its devices
+A node is kept if its pool forbids disruption, if it is still starting, if a pod waits for its devices
 or may use them without a request, or if its removal depends on something that is missing or not
 modelled. Only the last makes the result incomplete.
 """
@@ -21,7 +21,7 @@ from springtide.engine.scaledown.inputs import Manager, ScaleDownInput, ScaleDow
 from springtide.engine.scaledown.rescheduler import classify_replacements
 from springtide.engine.scaledown.results import BlockingReason, Rule, Unremovable, UnremovableReason
 from springtide.engine.scaleup.device_causes import DeviceCauses
-from springtide.engine.scaleup.held_room import hold_room
+from springtide.engine.scaleup.nominated_room import occupy_room
 from springtide.engine.scheduler.framework.interface import select_rows
 from springtide.engine.scheduler.framework.node_affinity import NodeAffinity
 from springtide.model.accelerators import accelerator_family
@@ -44,17 +44,17 @@ from springtide.state.checks.completeness import (
 from springtide.state.checks.pods import PodChecks
 from springtide.state.evaluation import Evaluation
 from springtide.state.gangs.definition import with_excess_resources
-from springtide.state.pool_holds import PoolHolds
+from springtide.state.pool_budgets import PoolBudgets
 from springtide.state.relevance import Subject
 from springtide.state.scale_down import unrequested_use
 from springtide.state.usage.devices import starting_nodes
-from springtide.wire.k8s.capacity_holds import Disruption
+from springtide.wire.k8s.disruption_rules import Disruption
 
 _TOO_YOUNG: Final = f"it is less than {format_age(Step.JOIN.normal_s)} old"
 
 
-class NodeHolds:
-    """The holds of one input. Creating it gives pending pods their places, through the `overlay`.
+class RemovalBlockers:
+    """The blockers of one input. Creating it gives pending pods their places, through the `overlay`.
 
     `queued` are the UIDs of the pods that their queue is known to hold back. They get no place,
     and neither do the `unmet` pods, whose gang would not start even with new nodes.
@@ -80,7 +80,7 @@ class NodeHolds:
         self._now_s = now_s
         self._workload = cache(self._workload_on)
         self._rules = DrainRules.of(cluster, options, now_s)
-        self._pools = PoolHolds.of(decoded)
+        self._pools = PoolBudgets.of(decoded)
         # By the input's own present: a node of yesterday's dump has not failed to start since.
         self._starting = starting_nodes(decoded, state)
         self._relevance = evaluation.relevance
@@ -102,10 +102,10 @@ class NodeHolds:
         left_out = [pod for pod in needed if pod.uid in unmet]
         with overlay.trial():
             short = fill_nodes(left_out, state.tables, overlay, state.classifier).unplaced
-        hold_room(left_out, state.tables, overlay)
+        occupy_room(left_out, state.tables, overlay)
         needed = [pod for pod in needed if pod.uid not in unmet]
         filled = fill_nodes(needed, state.tables, overlay, state.classifier)
-        hold_room(filled.unplaced, state.tables, overlay)
+        occupy_room(filled.unplaced, state.tables, overlay)
         self.unplaced = (*filled.unplaced, *short)
         self.placed = len(needed) - len(filled.unplaced)
         if spare := list(filter(is_spare, evaluated)):
@@ -121,7 +121,7 @@ class NodeHolds:
         )
 
     def of(self, name: str, lifted: Rule | None = None) -> Unremovable | None:
-        """Return what holds a node apart from the `lifted` rule, or None."""
+        """Return what keeps a node apart from the `lifted` rule, or None."""
         for obstacle in self._pool_obstacles(name):
             if obstacle.rule is not lifted:
                 return obstacle
@@ -189,7 +189,7 @@ class NodeHolds:
         return sorted(self._ledger.rows, key=key)
 
     def _add_problem(self, problem: InputProblem, pending: Sequence[Pod], *, removes: bool) -> None:
-        """Let a problem of the input hold all nodes, or those that its pods may need."""
+        """Let a problem of the input keep all nodes, or those that its pods may need."""
         relevance, reach = self._relevance, problem.reach
         if relevance.is_about_workload(problem):
             if reach.only_narrows:

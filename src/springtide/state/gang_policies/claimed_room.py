@@ -1,8 +1,8 @@
-"""Plans around the gang scheduler's holds, which keep only some pods off their nodes."""
+"""Plans around the gang scheduler's claims, which keep only some pods off their nodes."""
 
 from collections.abc import Callable, Iterable, Sequence
 
-from springtide.engine.scaleup.held_room import hold_room, release_room
+from springtide.engine.scaleup.nominated_room import occupy_room, release_room
 from springtide.engine.scaleup.plan_types import PlanInput, ScaleUpPlan
 from springtide.model.gang import RETURN_REASON
 from springtide.model.overlay import Overlay
@@ -12,7 +12,7 @@ from springtide.state.snapshot import ClusterSnapshot
 from springtide.wire.documents import DecodedInput
 
 
-def plan_around_holds(
+def plan_around_claims(
     inputs: PlanInput,
     solve: Callable[[PlanInput], ScaleUpPlan],
     snapshot: ClusterSnapshot,
@@ -38,7 +38,7 @@ def plan_around_holds(
         if not refused:
             return result
         kept = (pod for pod in holders if pod.nominated_node not in taken)
-        hold_room(kept, inputs.tables, overlay)
+        occupy_room(kept, inputs.tables, overlay)
         return solve(inputs)
 
 
