@@ -1,7 +1,7 @@
-"""The records of workloads, with the node on which each rank last ran.
+"""Remembers the node on which each rank of a workload last ran, even after the pods are gone.
 
-Only a bound pod commits an entry. An allocation is tentative until then, so neither a gang that
-does not fit nor a failed bind can erase the node that has the image. Entries outlive their pods.
+An entry is tentative until its pod is bound, so neither a gang that does not fit nor a failed bind
+can erase the node that has the image.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -12,7 +12,7 @@ from springtide.model.workload_record import WorkloadRecord
 
 
 class AffinityCache:
-    """`records` has one record for each workload, by `Job.owner`."""
+    """Stores a `WorkloadRecord` for each workload, by `Job.owner`."""
 
     def __init__(self) -> None:
         self.records: dict[str, WorkloadRecord] = {}
@@ -54,7 +54,7 @@ class AffinityCache:
                 record.pending_s[task.rank] = now_s
 
     def _note_rejections(self, seen: Sequence[tuple[Job, WorkloadRecord]]) -> None:
-        """Remember where kubelets have rejected a rank, until a pod of that rank runs.
+        """Remember the nodes whose kubelets have rejected a rank, until a pod of that rank runs.
 
         Most operators delete a rejected pod at once. A Job keeps it, so each pod counts only once.
         """
@@ -71,7 +71,7 @@ class AffinityCache:
                         record.rejected_on.pop(task.rank, None)
 
     def _inherit(self, seen: Sequence[tuple[Job, WorkloadRecord]]) -> None:
-        """Give an owner that was deleted and created again the entries of its earlier uid."""
+        """Copy the previous nodes to a workload that was created again under the same name."""
         new = [(job, record) for job, record in seen if record.name is None]
         if not new:
             return
@@ -100,7 +100,7 @@ class AffinityCache:
         record.name = record.name or name or None
 
     def record(self, owner: str, rank: int, node: str) -> None:
-        """Note an allocation of the current cycle."""
+        """Note a rank's node tentatively, for the current cycle only."""
         self._tentative.setdefault(owner, {})[rank] = node
 
     def rollback(self, owner: str, rank: int) -> None:
@@ -116,7 +116,7 @@ class AffinityCache:
         return {rank: nodes for rank, nodes in record.rejected_on.items() if rank in pending}
 
     def preferred(self, owner: str) -> dict[int, str]:
-        """Return the nodes of all ranks of an owner."""
+        """Return the node of each rank of a workload. Tentative entries take precedence."""
         record = self.records.get(owner)
         return (record.home if record else {}) | self._tentative.get(owner, {})
 

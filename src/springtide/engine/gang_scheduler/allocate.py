@@ -45,7 +45,7 @@ def validate_job(session: Session, job: Job) -> Waiting | None:
 def allocate_job(
     session: Session, job: Job, *, explain: bool = True
 ) -> tuple[Assignment, ...] | Waiting:
-    """Place a job's pending tasks, or change nothing and return why it waits.
+    """Place a job's pending pods, or change nothing and return why the job waits.
 
     The preference for previous nodes is dropped if more pods can start without it.
     """
@@ -75,7 +75,7 @@ def allocate_job(
 
 
 def allocate_best(session: Session, job: Job, task: Task, scores: Float64) -> Assignment | None:
-    """Assign a task to the row with the highest score that takes it."""
+    """Assign a pod to the node with the highest score on which the pod fits."""
     order = session.contention.order(job)
     scores = scores.take(order)
     while len(scores) and scores.item(best := scores.argmax()) > NO_FIT:
@@ -119,7 +119,8 @@ def explain_shortage(session: Session, job: Job) -> Waiting:
 
 
 def exceeds_tolerance(config: GangConfig, moved: int, total: int) -> bool:
-    """Return whether a held gang waits. That idles the nodes of all ranks, so a few do not pay."""
+    """Return whether so many ranks would miss their nodes that a gang waits in `return-hold`."""
+    # Waiting idles the nodes of all ranks, which is not worth it for a few.
     return 100 * moved > config.return_tolerance_percent * total
 
 
@@ -130,7 +131,7 @@ def held_for_return(home: Home, busy: Iterable[str]) -> Waiting:
 
 
 def _without_cold_nodes(session: Session, job: Job, preference: Preference) -> Preference:
-    """Give up previous nodes that have lost the image, as far as nodes that have it are free."""
+    """Drop previous nodes that have lost the image, as far as nodes with the image are free."""
     if not (preference.rows and job.pending) or job.key in session.history.faults:
         return preference
     warm = session.has_image(job.pending[-1])
@@ -150,13 +151,13 @@ def _without_cold_nodes(session: Session, job: Job, preference: Preference) -> P
 def _attempt(
     session: Session, job: Job, preference: Preference
 ) -> tuple[tuple[Assignment, ...], str]:
-    """Return the assignments, none if they miss the minimum, and the unmet constraint."""
+    """Return the assignments (none if they miss the gang's minimum) and the unmet constraint."""
     constraint = place_job(session, job, preference)
     return () if constraint else _assignments(session, job), constraint
 
 
 def place_job(session: Session, job: Job, preference: Preference) -> str:
-    """Place the pending tasks that fit, even too few of them; return the unmet constraint."""
+    """Place the pending pods that fit, even if too few do. Return the unmet topology constraint."""
     policy = session.policy(job)
     # A standard topology constraint also holds for the pods without accelerators.
     if job.topology is not None:
@@ -217,7 +218,7 @@ def _place_helpers(session: Session, job: Job, tasks: Sequence[Task]) -> list[Ta
 def _wait_for_previous_node(
     session: Session, job: Job, placed: Sequence[Assignment]
 ) -> Waiting | None:
-    """Delay a placement that misses a busy node, as `return-hold` and `return-wait` allow."""
+    """Return why a job waits for a busy previous node, under `return-hold` or `return-wait`."""
     busy = [item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY]
     if job.key in session.history.evicted.return_holds and _is_worth_waiting(session, placed):
         return held_for_return(session.history.evicted.homes[job.key], busy)

@@ -1,4 +1,4 @@
-"""Starts the jobs that fit without an eviction, queue by queue and behind the claims of others."""
+"""Starts the jobs that fit without an eviction, on the nodes that other jobs have not claimed."""
 
 from collections.abc import Mapping, Sequence
 
@@ -102,10 +102,10 @@ class Allocation:
     def _start_behind(
         self, job: Job, binding: Sequence[StarvedJob], advisory: Sequence[StarvedJob]
     ) -> Started:
-        """Place a job off the nodes of the `binding` jobs, and if possible off the `advisory` ones."""
+        """Place a job off the nodes of the `binding` starved jobs, and if possible of the rest."""
         session, shares = self._session, self._shares
         with behind(shares, job, binding) as later:
-            # A rank that returns to its node does not make way.
+            # A rank that can return to its previous node does so, even if the node is claimed.
             if advisory and not session.preference(job).rows:
                 session.fork()
                 placed, waiting = start_job(session, shares, barred(later, advisory), explain=False)
@@ -119,7 +119,7 @@ class Allocation:
         return placed, waiting
 
     def _start_on_lost_ranks(self, job: Job, waiting: Waiting) -> Waiting | None:
-        """Try again with the room of the lost ranks that the job goes before. That evicts nothing."""
+        """Retry a job on the room kept for lost ranks of lesser gangs. No pod is evicted."""
         session, shares = self._session, self._shares
         gangs = [gang for gang in gangs_with_lost_ranks(session) if kept(session, gang)]
         gangs = [gang for gang in gangs if may_take_room(session, shares, job, gang)]

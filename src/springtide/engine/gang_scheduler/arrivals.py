@@ -25,7 +25,7 @@ _NEW_S: Final = 60
 
 
 class Arrivals:
-    """Knows when each pending pod was first seen."""
+    """Tracks when each pending pod was first seen, to tell whether more pods may follow."""
 
     def __init__(self) -> None:
         self._seen_s: dict[str, float] = {}
@@ -58,7 +58,7 @@ class Arrivals:
 
 
 def _may_grow(job: Job) -> bool:
-    """A batch gang has stated its size, and no controller adds to a bare pod."""
+    """Return whether a job may get more pods, unlike a bare pod or a batch gang of stated size."""
     pod = job.pending[0].pod
     return pod.owner is not None and (job.minimum == 1 or is_service(pod))
 

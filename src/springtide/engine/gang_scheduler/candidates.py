@@ -1,4 +1,4 @@
-"""Which nodes can take a task, and why the others cannot."""
+"""Finds the nodes on which a pod fits, and why the pod does not fit the others."""
 
 from collections import Counter
 from collections.abc import Hashable, Mapping, Sequence
@@ -25,7 +25,7 @@ _CELLS_MAX: Final = 4_000_000
 
 
 class Candidates:
-    """The columns of interchangeable tasks. `closed` has the reasons of unhealthy rows."""
+    """The fit and score of one kind of pod on every node. `closed` says why a node is barred."""
 
     def __init__(
         self,
@@ -42,14 +42,14 @@ class Candidates:
         self._usable: Bool | None = None
 
     def scores(self) -> Float64:
-        """Return a new array of scores by row."""
+        """Return the pod's score on each node, as a new array."""
         scores = self.filters.scores()
         return scores.copy() if self.chips is None else scores + self.chips.scores()
 
     def slots(self, limit: int) -> Int64:
-        """Return how many such tasks each row takes, up to `limit`.
+        """Return how many such pods fit each node, up to `limit`.
 
-        It is at most one for tasks with a chip rule or with constraints between pods.
+        The count is at most one for pods with a chip rule or with constraints between pods.
         """
         slots = (self.scores() > NO_FIT).astype(np.int64)
         pod_class, tables = without_quota(self.filters.pod_class), self._tables
@@ -59,13 +59,13 @@ class Candidates:
         return slots
 
     def fits(self, row: int) -> bool:
-        """Return whether a row passes the filters and has the chips."""
+        """Return whether the pod passes the filters on a node, and finds its NPU chips there."""
         if self.filters.scores().item(row) == NO_FIT:
             return False
         return self.chips is None or not isinstance(self.chips.fit(row), str)
 
     def is_excluded(self, row: int) -> bool:
-        """Return whether health, a cordon, a taint or a selector rules out the row."""
+        """Return whether health, a cordon, a taint, a selector or a claim rules out the node."""
         if row in self._closed or self.filters.is_settled(row):
             return True
         return self.chips is not None and self.chips.is_settled(row)
@@ -78,7 +78,7 @@ class Candidates:
         return self._usable
 
     def rejection(self, row: int) -> str:
-        """Return why a row does not fit, or '' if it does."""
+        """Return why the pod does not fit a node, or '' if it fits."""
         pod_class = self.filters.pod_class
         if self._tables.table(pod_class).code[row] != FITS:
             return self._tables.rejection(pod_class, row).text
@@ -126,7 +126,6 @@ class CandidateCache:
         self._closed: dict[SubhealthStrategy, dict[int, str]] = {}
 
     def get(self, job: Job, task: Task, rule: ChipRule | None) -> Candidates:
-        """Return the candidates of a task."""
         pod, strategy = task.pod, job.recovery.subhealth
         pod_class, preferred = self._classifier.classify(pod), pod.preferences
         # Soft spread constraints and affinity terms are scoped by the pod's namespace.

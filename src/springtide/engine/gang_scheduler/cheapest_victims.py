@@ -1,7 +1,7 @@
-"""Looks for victims that serve the same demand as a joint plan's, and lose less work.
+"""Looks for victims that start the same pods as a `JointPlan`'s victims, and lose less work.
 
-This is a covering knapsack. Counts of devices propose sets of victims, the cheapest first, and the
-planner judges each. So a count that is wrong can only cost a saving. The search is bounded.
+This is a bounded search of a covering knapsack. Counts of devices propose sets of victims, the
+cheapest first, and the planner judges each set. So a wrong count can only cost a saving.
 """
 
 import heapq
@@ -58,9 +58,9 @@ def cheapest_plan(
 
 
 class _Need(NamedTuple):
-    """The `usable` rows must have room for `lacking` more pods that each request `size`.
+    """A shortage: the `usable` nodes need room for `lacking` more pods that each request `size`.
 
-    `rest` is what is free on each row, and too little for such a pod.
+    `rest` is what is left on each node, and is too little for such a pod.
     """
 
     resource: str
@@ -133,7 +133,7 @@ class _Search:
                 return
 
     def _order(self, job: Job) -> tuple[int, int]:
-        """Every claim must be served, so the largest pods can go first, and small ones fill in."""
+        """Sort the largest pods first, so that small ones fill in. Every preemptor must fit."""
         return -job.priority, -job.pending[-1].count if self._claims[job.key] else 1
 
     def _try(self, victims: set[Victim]) -> bool:
@@ -159,7 +159,7 @@ def _fairness(
 
 
 def _needs(session: Session, plan: JointPlan) -> Iterator[_Need]:
-    """Yield what the claimed pods need: of each size, on all their nodes and in each pool."""
+    """Yield the preemptors' shortages: for each size of pod, on all usable nodes and by pool."""
     pods = Counter[tuple[str, int, Candidates]]()
     for step in plan.steps:
         resource = share_resource(step.job)

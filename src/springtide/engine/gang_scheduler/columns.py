@@ -1,7 +1,7 @@
-"""Node scores for one kind of task, refreshed only on the rows that a session has changed.
+"""Scores every node for one kind of pod, and refreshes only the nodes that a session has changed.
 
-A task's score on a row is the sum of a `FilterColumn` (Kubernetes filters, score plugins and HAMi
-devices) and a `ChipColumn` (MindCluster chips). Minus infinity means that it does not fit.
+A pod's score on a node is the sum of a `FilterColumn` (Kubernetes filters, score plugins and HAMi
+devices) and a `ChipColumn` (MindCluster chips). Minus infinity means that the pod does not fit.
 """
 
 from collections.abc import Mapping, Sequence
@@ -34,9 +34,9 @@ _SCORING: Final = ScoringConfig(weights=tuple(pair for pair in WEIGHTS if pair[0
 
 
 class RowChanges:
-    """The rows that a session changed, in order.
+    """A log of the nodes on which a session has placed or released pods.
 
-    Each change from position `monotone_from` on only took capacity from its own row.
+    Each change from position `monotone_from` on only took capacity from its own node.
     """
 
     def __init__(self) -> None:
@@ -44,17 +44,16 @@ class RowChanges:
         self.monotone_from = 0
 
     def add(self, row: int, *, is_monotone: bool) -> None:
-        """Log one change."""
         self.rows.append(row)
         if not is_monotone:
             self.monotone_from = len(self.rows)
 
 
 class FilterColumn:
-    """The class table of a pod as scores. Nodes with less of the `packed` resource score higher.
+    """A pod's filter results and scores by node. Less of the `packed` resource free scores higher.
 
-    Refreshing a class table takes several vector calls, which would dominate a cycle. If only
-    a node's own amounts and DRA devices can change its result, the few changed rows are checked directly instead.
+    Refreshing a class table takes several vector calls, which would dominate a cycle. So if only a
+    node's own amounts and DRA devices can change its result, changed nodes are checked one by one.
     """
 
     def __init__(
@@ -179,7 +178,7 @@ class FilterColumn:
 
 
 class ChipColumn:
-    """The result of one chip rule and request on every row."""
+    """The NPU chips that one request would get on each node, and the score of those chips."""
 
     def __init__(
         self,
@@ -218,7 +217,7 @@ class ChipColumn:
         return self._fits[row]
 
     def is_settled(self, row: int) -> bool:
-        """Return whether a row lacks the chips now and would still lack them without its pods."""
+        """Return whether a node lacks the chips now, and would still lack them if it were empty."""
         node = self._nodes[row]
         if node is None or node.error:
             return True

@@ -1,9 +1,9 @@
-"""How much other ranks want each node back. Except for `home_costs`, this only breaks ties.
+"""Steers a job away from the nodes to which other jobs want to return.
 
-A job avoids the nodes that a pending pod wants back, then those of ranks that were scaled in. A new
-job also avoids those that a waiting gang needs in place of lost ones. A service that scales out
-takes a node of the gang that is furthest from starting. A restarting gang that must use another's
-nodes takes those of its last ranks, which breaks the fewest blocks.
+Except for `home_costs`, this only breaks ties. A job avoids the nodes that a pending pod wants
+back, then those of scaled-in ranks. A new job also avoids those that a waiting gang needs in place
+of lost ones. A growing service takes a node of the gang that is furthest from starting. A gang that
+must use another gang's nodes takes those of the last ranks, which breaks the fewest blocks.
 """
 
 from collections.abc import Callable, Collection, Mapping
@@ -23,7 +23,7 @@ _RANK_WEIGHT: Final = 1e-3
 
 
 class HomeRows(NamedTuple):
-    """The rows that a job wants back, by the names of their nodes."""
+    """The previous nodes to which a job wants to return: the row of each, by node name."""
 
     job: str
     is_gang: bool
@@ -31,7 +31,7 @@ class HomeRows(NamedTuple):
 
 
 class RowContention:
-    """The claims of one cycle. `absent_s` is how long ago a scaled-in rank started on a row."""
+    """Ranks nodes by who wants them back. `absent_s` is the age of a scaled-in rank, by row."""
 
     def __init__(
         self,
@@ -62,7 +62,7 @@ class RowContention:
         self._orders.clear()
 
     def costs(self, job: Job) -> Float64:
-        """Return a new array by row: 1 for each pending job that wants it, plus a fraction."""
+        """Return each node's cost: 1 for each pending job that wants it back, plus a fraction."""
         costs = self._pending + self._expected
         if self._is_scaling_out(job):
             return self._nearness + _RANK_WEIGHT * costs
@@ -75,7 +75,7 @@ class RowContention:
         return costs
 
     def home_costs(self, job: Job) -> Float64 | None:
-        """Return levels by row: 0 outside other gangs' homes, and most where a gang nearly fits."""
+        """Return each node's level: 0 outside other gangs' homes, most where one nearly fits."""
         if not self._homes:
             return None
         costs = self._home_levels.copy()
@@ -90,7 +90,7 @@ class RowContention:
         return clipped
 
     def order(self, job: Job) -> Rows:
-        """Return all rows by cost, then by name."""
+        """Return all nodes in the order in which a job should take them: by cost, then by name."""
         kind = bool(self._preference(job).previous), job.minimum > 1, self._is_scaling_out(job)
         if kind not in self._orders:
             self._orders[kind] = self._by_name[
@@ -101,7 +101,7 @@ class RowContention:
     def eviction_cost(self, node: str) -> tuple[float, int]:
         """Return the priority and minimum of the job that a replica must evict from a busy node.
 
-        It is infinite if only replicas run there, or if something else keeps the replica away.
+        The priority is infinite if only replicas run there, or if no eviction would help.
         """
         return self._eviction_costs.get(node, (inf, 0))
 

@@ -31,7 +31,7 @@ class Purpose(Enum):
     SIMULATION = auto()
     """Cycles are far apart, so each one looks for replicas to move."""
     REPORT = auto()
-    """The only cycle waits for no further pods, and finds out what would let each job start."""
+    """A single cycle, which waits for no further pods and finds what would let each job start."""
 
 
 class GangScheduler:

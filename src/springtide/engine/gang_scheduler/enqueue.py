@@ -1,7 +1,7 @@
-"""Decides whether a new PodGroup may get its pods.
+"""Decides whether a new Volcano PodGroup is admitted, so that its controller creates the pods.
 
-Volcano also waits for free capacity. Here a group is held back only if it could never start, because
-without pods it could not preempt, reclaim, hold nodes or cause a scale-up.
+Volcano also waits for free capacity. Here a PodGroup is refused only if it could never start,
+because without pods it could not preempt, reclaim, claim nodes or cause a scale-up.
 """
 
 from springtide.engine.gang_scheduler.queue_tree import QueueTree
@@ -12,7 +12,7 @@ from springtide.model.resources import Amounts, format_amount
 
 
 def enqueue_problem(group: PodGroup, tree: QueueTree, allocatable: Amounts) -> str:
-    """Return why a group is not admitted, or ''. `allocatable` is the total of all nodes.
+    """Return why a PodGroup is not admitted, or ''. `allocatable` is the total of all nodes.
 
     A queue's `capability` replaces that total, so that a cluster can grow for a job.
     """

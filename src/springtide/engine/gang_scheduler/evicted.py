@@ -23,7 +23,7 @@ Our evictions cause no back-off, but Volcano's and a rank's own failures do.
 
 
 class EvictedWorkloads:
-    """`homes` are by job key, and `return_holds` has the keys of the gangs within `return-hold`."""
+    """Tracks the `homes` of evicted jobs, and which of those jobs are in `return_holds`, by key."""
 
     def __init__(self, cache: AffinityCache) -> None:
         self._cache = cache
@@ -37,7 +37,7 @@ class EvictedWorkloads:
         return record.preemption if record else None
 
     def home_of(self, record: WorkloadRecord) -> Home | None:
-        """Return the home of a workload that is evicted, and is expected back."""
+        """Return the previous nodes of a workload, if it is evicted and is expected back."""
         preemption, wanted = record.preemption, record.wanted
         if not (preemption and wanted.job) or self._now_s >= record.active_s + ABSENT_S_MAX:
             return None
@@ -69,14 +69,14 @@ class EvictedWorkloads:
         self._evicting.add(job.owner)
 
     def release(self, owner: str) -> None:
-        """Give up the home of a workload that wants no pods. If it comes back, it has no hold."""
+        """Give up the previous nodes and the `return-hold` of a workload that wants no pods."""
         if record := self._cache.records.get(owner):
             record.active_s = -inf
             if record.preemption:
                 record.preemption.is_released = True
 
     def observe(self, gang_input: GangInput, now_s: float) -> None:
-        """Begin a cycle: bring all records up to date."""
+        """Bring the records of all workloads up to date, at the start of a cycle."""
         config = self._config = gang_input.config
         self._now_s = now_s
         self._follow_owners(gang_input.jobs)
@@ -132,7 +132,7 @@ class EvictedWorkloads:
         return preemption is not None and preemption.is_inherited and _is_leaving(job, preemption)
 
     def apply(self, jobs: Sequence[Job]) -> Iterator[Job]:
-        """Yield the jobs, barred from the nodes that evicted gangs hold against them.
+        """Yield the jobs, each barred from the nodes that `return-hold` keeps for a gang ahead.
 
         An evicted job keeps its place in the queue, although its pods are new.
         """
@@ -151,7 +151,7 @@ class EvictedWorkloads:
         return replace(job, created=record.created) if record and record.created else job
 
     def _end_streaks(self) -> None:
-        """A job has been spared once the victim in its place no longer waits."""
+        """Reset a spared job's `streak` once the job evicted in its place no longer waits."""
         records = self._cache.records
         for record in records.values():
             if record.substitute:
@@ -178,7 +178,7 @@ class EvictedWorkloads:
                 record.preemption.job = None
 
     def _inherit_hold(self, job: Job, gang_input: GangInput, now_s: float) -> None:
-        """Read a hold from its pods, for a report or a leader that lacks the stored records."""
+        """Recover a `return-hold` from pod status, for a report or a leader without records."""
         nominations = gang_input.nominations
         tasks = [task for task in job.pending if task.pod.uid in nominations]
         if not tasks or (pod := tasks[0].pod).scheduled_reason == WaitReason.PREEMPTION:

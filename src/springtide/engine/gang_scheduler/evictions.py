@@ -40,10 +40,10 @@ from springtide.model.gang_job import (
 
 
 class Obstacles(msgspec.Struct, kw_only=True):
-    """What kept the `lacking` jobs from evicting. `shortages` are their reasons before that step.
+    """What kept the `lacking` jobs from evicting pods. Each mapping is by job key.
 
-    The other mappings are by job too. `budgets` has keys of PodDisruptionBudgets, and `young` the
-    keys of the jobs that a minimum run time protects.
+    `shortages` are the reasons for waiting before the eviction step. `budgets` has the keys of
+    PodDisruptionBudgets, and `young` the keys of the jobs that a minimum run time protects.
     """
 
     lacking: Sequence[Job]
@@ -68,7 +68,7 @@ class Preemptor:
     def make_room(
         self, session: Session, queue: JobQueue, lacking: Sequence[Job], result: CycleResult
     ) -> Obstacles:
-        """Add the evictions for the `lacking` jobs to the result, and return what prevented others."""
+        """Add evictions for the `lacking` jobs to the result. Return what prevented others."""
         reservations, jobs = self._reservations, session.jobs.values()
         self._min_run_time.observe(jobs, session.config.min_run_s, session.now_s)
         if self._waits_for_pods:
@@ -175,7 +175,7 @@ class Preemptor:
 def _wait_for(
     key: str, plan: Sequence[Assignment], reason: WaitReason, result: CycleResult
 ) -> None:
-    """Note that a job waits for pods to leave the nodes of its plan, and nominate it to those."""
+    """Note that a job waits for pods to leave the planned nodes, and nominate its pods to those."""
     result.waiting[key] = Waiting(reason, "", awaited=tuple(sorted({item.node for item in plan})))
     result.nominations |= {item.task.pod.uid: item.node for item in plan}
 

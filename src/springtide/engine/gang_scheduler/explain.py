@@ -1,4 +1,4 @@
-"""Words why jobs wait, from the facts that the steps of a cycle have left."""
+"""Writes the message that says why each job waits, from the facts that a cycle has collected."""
 
 from collections.abc import Hashable, Iterator, Mapping, Sequence, Set
 from typing import Final
@@ -55,7 +55,7 @@ def explain_waits(
             parts = [
                 f"{waiting.message}, after the starved job {join_truncated(list(waiting.behind))}"
             ]
-        # The notes on evictions are about the shortage, so they go with it.
+        # Notes on evictions apply only if the job still waits for the same shortage.
         if obstacles.shortages.get(key) is waiting:
             if result.blockers.get(key) is SURPLUS:
                 parts.append(SURPLUS.text)
@@ -101,7 +101,7 @@ def _budget_blocker(budgets: Set[str]) -> Blocker:
 def _lost_rank_notes(
     session: Session, queue: JobQueue, job: Job, claims: Sequence[RoomClaim]
 ) -> list[str]:
-    """Return the claims that a job may not take. To the filters, their room looks like pods."""
+    """Describe the room kept for lost ranks that a job may not take. Filters see only used room."""
     kind, rows, notes = session.evaluate(job, job.pending[-1]), session.ledger.rows, []
     for claim in claims:
         gang = session.jobs[claim.holder]
@@ -115,9 +115,9 @@ def _lost_rank_notes(
 def find_blockers(
     session: Session, waiting: Mapping[str, Waiting], claims: Sequence[RoomClaim]
 ) -> dict[str, Blocker]:
-    """Return the claims in the way of each job that would fit without them.
+    """Return a blocker for each job that would fit if other jobs had not claimed the nodes.
 
-    Each job takes a trial, so only reports ask for this.
+    Each job takes a trial placement, so only reports ask for this.
     """
     claims, blockers = [claim for claim in claims if claim.reason in _BLOCKING], {}
     if not claims:
@@ -160,7 +160,7 @@ def _places_without_claims(
 
 
 def _claim_blocker(claim: RoomClaim, nodes: Set[str], workload: str) -> Blocker:
-    """Return why these nodes of a claim are closed. `workload` is the holder's, as users know it."""
+    """Return why these claimed nodes are closed, and the remedy. `workload` names the claimant."""
     names = join_truncated(sorted(nodes))
     subject = f"node {names} is" if len(nodes) == 1 else f"nodes {names} are"
     remedy = f"suspend or delete {workload.replace('/', ' ', 1)}, or {_OUTRANK}"

@@ -1,4 +1,4 @@
-"""Fault rescheduling: finds faulty pods and removes those that must restart with them.
+"""Fault rescheduling: finds faulty pods, and removes them and the pods that must restart too.
 
 The job's controller recreates the pods. An eviction is repeated in every cycle until the pod
 terminates, and becomes a forced deletion when the grace period ends.
@@ -72,7 +72,7 @@ def restart_faulty_jobs(
 
 
 def remaining_retries(history: History, job: Job) -> int:
-    """Return a job's retries, including one whose failed pods have not been removed yet."""
+    """Return the retries that a job has left. A retry is used up once the failed pods are gone."""
     retries, group = job.recovery.retries, job.group
     if record := history.faults.get(job.key):
         return max(retries - record.retries_completed, 0)
@@ -151,7 +151,7 @@ def _begin(
 
 
 def _advance(session: Session, job: Job, record: FaultRecord) -> None:
-    """End a recovery that is complete, or widen one whose replacements find no node."""
+    """End a complete recovery, or restart more pods if the replacements find no node."""
     present = {task.pod.uid for task in (*job.tasks, *job.terminating, *job.failed)}
     record.deadlines = {uid: at for uid, at in record.deadlines.items() if uid in present}
     if record.deadlines:

@@ -13,7 +13,7 @@ from springtide.model.gang_job import GangInput, GonePod, Job
 
 
 class FaultRecord(msgspec.Struct, kw_only=True):
-    """The recovery of one job.
+    """The state of one job's recovery from a fault.
 
     `nodes` has every rank's node at the time of the fault, and is empty once the job has recovered.
     `deadlines` has the pods to remove, by uid, with the time from which they are deleted by force.
@@ -34,7 +34,7 @@ class FaultRecord(msgspec.Struct, kw_only=True):
 
 
 class History:
-    """The records of workloads and, by job key, fault records and the start of waits for a node.
+    """The state that outlives a cycle: the records of workloads, faults and waits for a node.
 
     `seen_nodes` tells a deleted node from one that was never delivered or decoded.
     `ended_s` has the time at which each of the input's `gone_pods` ended.
@@ -71,7 +71,8 @@ class History:
         self.lost_ranks.observe(gang_input.jobs, now_s)
 
     def _note_gone_pods(self, pods: Iterable[GonePod], now_s: float) -> None:
-        """A claim can be deleted long before its pod ends, so only a first cycle goes by that time."""
+        """Note when each gone pod ended: when first seen or, in a first cycle, as stated."""
+        # The stated time is a ResourceClaim's deletion, which can come long before the pod ends.
         before, self.ended_s = self.ended_s, {}
         for pod in pods:
             stated_s = now_s if self.seen_nodes else min(pod.ended_s or now_s, now_s)

@@ -38,14 +38,14 @@ def disk_bytes(node: Node, config: GangConfig) -> int:
 
 
 def stored_bytes(listed_sizes: Iterable[int]) -> int:
-    """Return how much of a disk images take, given the sizes with which nodes list them."""
+    """Return the disk space that images take, given the sizes in the nodes' `status.images`."""
     return UNPACKED_FACTOR * sum(listed_sizes)
 
 
 class _Disk(msgspec.Struct, kw_only=True):
-    """`used_bytes` includes the `coming` images, which the node does not list yet.
+    """A node's image disk. `used_bytes` includes the `coming` images, which are not listed yet.
 
-    `unknown` is one of those that has no known size, if there is any.
+    `unknown` names a coming image whose size is not known, if there is any.
     """
 
     size_bytes: int
@@ -78,11 +78,11 @@ class ImageDisks:
                     self._placed[row].append(task.pod)
 
     def missing(self, row: int, images: Iterable[str]) -> list[str]:
-        """Return those of the images that a row does not list."""
+        """Return the images that a node does not list in its status."""
         return [name for name in images if not self._rows_with(name)[row]]
 
     def reserve(self, row: int, images: Iterable[str]) -> str:
-        """Count images on a row's disk and return '', or return why they must not be pulled."""
+        """Count images against a node's disk and return '', or else why they cannot be pulled."""
         if self._session.ledger.nodes[row].conditions.get("DiskPressure") == "True":
             return "the node has DiskPressure"
         if row not in self._disks:
@@ -108,7 +108,7 @@ class ImageDisks:
         return f"the disk could become {share:.0%} full, and the limit is {_FULL_MAX:.0%}"
 
     def _doubt(self, row: int, disk: _Disk, unknown: Sequence[str]) -> str:
-        """Return the size that would have to be known. Only an idle node may take a chance."""
+        """Return why an unknown size forbids a pull, or ''. Only an idle node may take a chance."""
         if disk.unknown:
             return f"{disk.unknown} comes first, and its size is unknown"
         if disk.has_workloads and not disk.size_bytes:
@@ -147,7 +147,7 @@ class ImageDisks:
 
 
 def _is_workload(pod: Pod) -> bool:
-    """Return whether a pod is there by a scheduler's choice, unlike those that every node has."""
+    """Return whether a pod is neither a DaemonSet's pod nor a static pod."""
     return not (pod.is_daemon or pod.is_mirror)
 
 

@@ -54,7 +54,7 @@ def order_jobs(
 
 
 def _returning_first(session: Session, jobs: Sequence[Job]) -> list[Job]:
-    """Among restarting jobs of one priority and queue, move up those whose nodes are all free.
+    """Among restarting jobs of one priority and queue, put first those whose old nodes are free.
 
     An older job would otherwise take those nodes, and both would pull. New jobs keep their place.
     """

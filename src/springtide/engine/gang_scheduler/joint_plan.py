@@ -26,10 +26,10 @@ from springtide.model.gang_job import EvictionReason, Job, MissReason, Task
 
 
 class Step(msgspec.Struct, kw_only=True):
-    """The places of one job, and the tasks that are `released` for them.
+    """One job's part of a plan: where its pods go, and which pods are `released` for them.
 
-    `moved` has the uids of its pods that give up a placement of this cycle for a better one.
-    It could evict for `claimed` of its pods; the others only use room that is left over.
+    `moved` has the uids of the job's pods that give up a placement of this cycle for a better one.
+    The job may evict for `claimed` of its pods. The other pods only use room that is left over.
     """
 
     job: Job
@@ -49,10 +49,11 @@ class Step(msgspec.Struct, kw_only=True):
 
 
 class JointPlan(msgspec.Struct, kw_only=True):
-    """`usage` is that of the queues after the steps. The victims `passed_over` were not needed.
+    """The evictions and placements for all waiting jobs, with the queues' `usage` afterwards.
 
-    `blocked` has like jobs that found no victims, with their plan if no victim were protected.
-    `budgets` has, by job, the disruption budgets without which it would have found some.
+    The victims `passed_over` were not needed. `blocked` has groups of similar jobs that found no
+    victims, each with its plan if `min-run-time` protected no pod. `budgets` has, by job, the
+    PodDisruptionBudgets without which the job would have found victims.
     """
 
     steps: list[Step] = []
@@ -75,7 +76,7 @@ class JointPlan(msgspec.Struct, kw_only=True):
 
 
 class EvictionPlanner(msgspec.Struct, frozen=True, kw_only=True):
-    """`jobs` lack capacity, in a session from which terminating pods have been released.
+    """Plans evictions for the `jobs` that lack room, in a session without the terminating pods.
 
     The `patient` pods evict nothing. Earlier victims are leaving the `vacated` nodes.
     """
@@ -96,7 +97,7 @@ class EvictionPlanner(msgspec.Struct, frozen=True, kw_only=True):
         *,
         names_budgets: bool = False,
     ) -> JointPlan:
-        """Return the plan that takes only from these victims. Changes nothing."""
+        """Return a plan that evicts only some of these victims. Changes nothing."""
         usage = self.shares.usage()
         with self.session.trial():
             plan = _Pass(self, victims).run(unprotected, names_budgets=names_budgets)
@@ -112,7 +113,7 @@ class EvictionPlanner(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def note_choices(session: Session, plan: JointPlan) -> None:
-    """Record which jobs were chosen to stop, and in whose place."""
+    """Record which jobs were chosen as victims, and which similar jobs were spared instead."""
     records, chosen = session.history.cache.records, defaultdict(list)
     for step in plan.steps:
         for victim in step.plan.victims:
@@ -192,7 +193,7 @@ class _Pass:
         return self._claimable[shape]
 
     def _evicting(self, job: Job) -> tuple[Job, Sequence[EvictionReason]]:
-        """Return the job with the pods that may evict, and how they may."""
+        """Return the job with only the pods that may evict, and the allowed kinds of eviction."""
         if waiting := self._planner.patient:
             job = replace(job, pending=tuple(t for t in job.pending if t.pod.uid not in waiting))
         may_evict = job.pending and all(task.pod.spec.may_preempt for task in job.pending)
@@ -211,14 +212,14 @@ class _Pass:
         return best
 
     def _has_no_device(self, job: Job) -> bool:
-        """Return whether all devices are taken, as between the steps of a large peak."""
+        """Return whether all devices are taken, as between two steps of a large scale-out."""
         session = self._session
         if keeps_room(session, job) or not all(t.count for t in job.pending):
             return False
         total, free = session.account(share_resource(job)).amounts()
         if not total.any() or (free > 0).any():
             return False
-        # A claim may get a device that is shared, or has a taint.
+        # A ResourceClaim may get a device that is shared, or has a taint.
         claiming = (task for task in job.pending if task.pod.spec.device_claims)
         return not any(len(session.candidates(job, task)) for task in claiming)
 
@@ -247,12 +248,12 @@ class _Pass:
         )
 
     def _leaves_home(self, job: Job, plan: PreemptionPlan) -> bool:
-        """An evicted gang decides whether to move only once the nodes are free."""
+        """Return whether an evicted gang would move, which it decides only once nodes are free."""
         is_evicted = job.minimum > 1 and job.key in self._session.history.evicted.homes
         return is_evicted and any(item.miss is MissReason.NODE_BUSY for item in plan.assignments)
 
     def _with_displaced(self, job: Job, plan: PreemptionPlan) -> tuple[PreemptionPlan, list[str]]:
-        """Add the pods just placed elsewhere, if the same evictions let more of them return."""
+        """Plan this cycle's placed pods again, if the evictions free their previous nodes too."""
         session = self._session
         assigned = filter(None, (session.assignments.get(task.pod.uid) for task in job.running))
         displaced = [item for item in assigned if item.miss is MissReason.NODE_BUSY]

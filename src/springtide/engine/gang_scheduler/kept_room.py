@@ -27,7 +27,7 @@ type RoomKeeper = Callable[[Session], Iterable[RoomClaim]]
 
 
 class KeptRoom:
-    """`pull_waits` and `turns`, the homes of gangs that keep their turn, last for one cycle."""
+    """The features that keep room for jobs. `pull_waits` and `turns` last for one cycle."""
 
     def __init__(self) -> None:
         self.reservations = Reservations()
@@ -44,7 +44,7 @@ class KeptRoom:
         )
 
     def keep(self, session: Session, queue: JobQueue) -> None:
-        """Put the claims into effect. A session has barred its jobs for `return-hold` already."""
+        """Put the claims into effect, except those of `return-hold`, which the session applies."""
         reservations, shares = self.reservations, queue.shares
         if session.input.nominations:
             reservations.inherit(session, queue.jobs)

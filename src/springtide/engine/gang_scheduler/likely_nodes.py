@@ -18,12 +18,12 @@ from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang_job import Assignment, Job, Task
 
 _SPARE_NODES: Final = 2
-"""A gang pulls on so many free nodes more than it has pods, and a service than it has left."""
+"""The free nodes that are prepared beyond a gang's pods, or beyond the nodes a service has left."""
 _SERVICES_MAX: Final = 8
 
 
 class Pull(msgspec.Struct, frozen=True, kw_only=True):
-    """A node on which a pod like that of the task may start, and which should have its images."""
+    """An image pull: a pod like the `task` may start on the `node`, and needs its images there."""
 
     job: str
     task: Task
@@ -33,7 +33,7 @@ class Pull(msgspec.Struct, frozen=True, kw_only=True):
 def likely_nodes(
     session: Session, waiting: Sequence[Job], plans: Sequence[Sequence[Assignment]]
 ) -> list[Pull]:
-    """Return the images that nodes should have, the most urgent first. They may have them already."""
+    """Return the wanted pulls, the most urgent first. A node may have the images already."""
     pulls = []
     # 1. The expected placements.
     for plan in plans:

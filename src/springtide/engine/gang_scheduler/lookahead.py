@@ -1,7 +1,7 @@
 """Prepares the nodes on which waiting gangs are expected to start.
 
-A gang that inference evicted waits for hours. Meanwhile the replicas on its nodes can be made the
-first to go in a scale-in, and its image can be pulled. Neither idles a device nor evicts a pod.
+A gang that was evicted for inference can wait for hours. Meanwhile the replicas on its nodes can be
+made the first to go in a scale-in, and its image can be pulled. Neither idles a device nor evicts.
 """
 
 from collections import defaultdict
@@ -21,7 +21,7 @@ from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang_job import Assignment, Job, Waiting, WaitReason
 
 _DEFER_S_MAX: Final = 30
-"""For so long, cycles that bind or evict pods are not slowed down by looking ahead."""
+"""The longest that looking ahead is put off while cycles bind or evict pods."""
 _BACKOFF_S: Final = 900
 _BACKOFF_S_MAX: Final = 24 * 3600
 _WAITS: Final = {
@@ -33,7 +33,7 @@ _WAITS: Final = {
 
 
 class Lookahead:
-    """Chooses deletion costs and pulls, without a change to the session."""
+    """Chooses pod deletion costs and image pulls. The session is left unchanged."""
 
     def __init__(self) -> None:
         self.limiter = PullLimiter()
@@ -83,7 +83,7 @@ class PullLimiter:
     def start(
         self, wanted: Iterable[Pull], busy: Collection[str], limit: int, now_s: float
     ) -> list[Pull]:
-        """Return the pulls to begin while the `busy` nodes pull, for at most `limit` in all."""
+        """Return the pulls to begin. With those on `busy` nodes, at most `limit` run at once."""
         self._attempts = {
             key: (at_s, backoff_s)
             for key, (at_s, backoff_s) in self._attempts.items()
@@ -105,7 +105,7 @@ class PullLimiter:
         self._attempts[key] = now_s, self._attempts.get(key, (0, _BACKOFF_S))[1]
 
     def reset(self, item: Pull) -> None:
-        """Note that a node lists the images, so that they are pulled at once if they go again."""
+        """Forget the back-off once a node lists the images, so that a later pull starts at once."""
         self._attempts.pop((item.node, frozenset(item.task.pod.preferences.images)), None)
 
 
@@ -130,7 +130,7 @@ def _waiting_gangs(session: Session, waiting: Mapping[str, Waiting]) -> list[Job
 
 
 def _has_final_places(session: Session, job: Job, waiting: Waiting) -> bool:
-    """A gang that waits for its previous nodes holds other places only in case they stay busy."""
+    """Return whether a job's pods have nodes, other than a fallback for busy previous nodes."""
     if waiting.reason is WaitReason.RETURN_WAIT:
         return False
     return any(session.row_of(task) is not None for task in job.pending)
@@ -154,7 +154,7 @@ def _expected_placements(session: Session, gangs: Sequence[Job]) -> list[Sequenc
     with session.trial():
         for item in session.departures:
             session.release(item.uid)
-        # Places that are held meanwhile may lie in another gang's home. That gang would then be
+        # A gang's fallback places may lie in another gang's home. The other gang would then be
         # expected elsewhere, and the scale-in would free nodes that neither gang wants.
         for gang in gangs:
             for task in gang.pending:
@@ -163,7 +163,7 @@ def _expected_placements(session: Session, gangs: Sequence[Job]) -> list[Sequenc
 
 
 def _place(session: Session, gang: Job, leaving: dict[int, list[str]]) -> Sequence[Assignment]:
-    """Clear a gang's previous nodes, and then as few others as it needs, the emptiest first."""
+    """Place a gang by emptying its previous nodes, then as few others as needed, emptiest first."""
     previous = set(session.preference(gang).rows.values())
     fit, warm = session.evaluate(gang, gang.pending[-1]), session.has_image(gang.pending[-1])
     rows = sorted(

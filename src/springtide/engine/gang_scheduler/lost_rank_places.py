@@ -13,7 +13,7 @@ from springtide.model.volumes import EphemeralVolume
 
 
 def places_of_lost_ranks(session: Session, shares: QueueShares, job: Job) -> list[Assignment]:
-    """Return the free places that the job's own policy would give them. Changes nothing."""
+    """Return where a gang's policy would place the lost ranks on free room. Changes nothing."""
     whole = _with_stand_ins(session, job)
     try:
         if session.policy(whole).is_node_level:
@@ -41,7 +41,7 @@ def places_of_lost_ranks(session: Session, shares: QueueShares, job: Job) -> lis
 
 
 def may_take_room(session: Session, shares: QueueShares, job: Job, gang: Job) -> bool:
-    """Return whether a job goes before a gang's lost ranks."""
+    """Return whether a job may take the room that is kept for a gang's lost ranks."""
     if job.priority > gang.priority:
         return True
     # A gang that can replace its own lost ranks now goes before one that can only keep room.
@@ -60,7 +60,7 @@ def _with_stand_ins(session: Session, job: Job) -> Job:
 
 
 def stand_in(task: Task) -> Task:
-    """Return a pending copy without the claims that come and go with a pod. Its templates remain."""
+    """Return a pending copy of a pod, without ephemeral volumes and generated ResourceClaims."""
     spec = task.pod.spec
     volumes = tuple([item for item in spec.volumes if not isinstance(item, EphemeralVolume)])
     uid, spec = f"{task.pod.uid}/stand-in/{task.rank}", replace(spec, volumes=volumes)

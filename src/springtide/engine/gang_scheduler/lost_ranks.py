@@ -15,18 +15,18 @@ from springtide.engine.gang_scheduler.affinity_cache import AffinityCache
 from springtide.model.gang_job import Job, Task
 
 KEPT_S: Final = 1200
-"""It covers a Job's longest back-off, and the time that an autoscaler gives a new node."""
+"""How long room is kept. It covers a Job's longest back-off, and the start of a new node."""
 
 
 class Loss(NamedTuple):
-    """`tasks` are like the pods that the gang lacks. Room is kept for them `until_s`."""
+    """The pods that a running gang has lost, as `tasks` like them. Room is kept `until_s`."""
 
     tasks: Sequence[Task]
     until_s: float
 
 
 class LostRanks:
-    """`losses` are by job key."""
+    """Tracks the pods that each running gang has lost, in `losses` by job key."""
 
     def __init__(self, cache: AffinityCache) -> None:
         self._cache = cache
@@ -34,7 +34,7 @@ class LostRanks:
         self.losses: dict[str, Loss] = {}
 
     def observe(self, jobs: Sequence[Job], now_s: float) -> None:
-        """Begin a cycle, once the records know of evictions."""
+        """Find the gangs that have lost pods. `EvictedWorkloads.observe` must have run before."""
         before, self._whole, self.losses = self._whole, {}, {}
         short = set()
         gangs = [job for job in jobs if job.minimum > 1 and job.tasks]
@@ -65,7 +65,8 @@ class LostRanks:
             self.losses[job.key] = Loss(tasks, record.kept_until_s)
 
     def _expects_replacements(self, job: Job) -> bool:
-        """A gang also shrinks while it finishes or is evicted. A staged one keeps `minResources`."""
+        """Return whether lost pods will come back, and need room beyond `minResources`."""
+        # A gang also shrinks while it finishes or is evicted. A staged gang keeps `minResources`.
         if job.error or job.succeeded or (job.group and job.group.stages):
             return False
         record = self._cache.records.get(job.owner)

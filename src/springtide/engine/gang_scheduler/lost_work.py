@@ -1,4 +1,4 @@
-"""What an eviction costs among victims of one priority: the accelerator time that is lost."""
+"""Measures the accelerator time that an eviction loses, which ranks victims of one priority."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -18,7 +18,7 @@ _DOUBLINGS_MAX: Final = 32
 
 
 def unsaved_work(job: Job, tasks: Sequence[Task], now_s: float) -> int:
-    """Return devices times the seconds since the start or the checkpoint."""
+    """Return the device-seconds that pods have run since their start or the last checkpoint."""
     work, saved_s = 0, job.checkpoints_s[0] if job.checkpoints_s else 0
     for task in tasks:
         pod, unsaved_s = task.pod, 0.0

@@ -1,10 +1,9 @@
-"""Starts a group only if its `minResources` are free, and keeps them for its later pods.
+"""Starts a PodGroup only if its `minResources` are free, and keeps them for its later pods.
 
-What a group lacks is occupied in the ledger by placeholders and charged to its queue. They are placed
-again in every cycle, before any other job, so nothing has to be remembered. Accelerators are
-kept on nodes that fit the group's last accelerator pod, or on any nodes if it has none yet.
-
-A running gang that has lost ranks keeps room for them in the same way.
+What a PodGroup lacks is occupied by *placeholders*, which exist only in the ledger, and is charged
+to its queue. They are placed again in every cycle, before any other job, so nothing has to be
+remembered. Accelerators are kept on nodes that fit the last accelerator pod, or on any nodes if
+there is none yet. A running gang that has lost ranks keeps room for them in the same way.
 """
 
 from collections import Counter
@@ -64,7 +63,7 @@ def keep_lost_ranks(session: Session, shares: QueueShares) -> None:
 
 
 def gangs_with_lost_ranks(session: Session) -> list[Job]:
-    """Return those gangs by priority and age."""
+    """Return the running gangs that have lost ranks, by priority and age."""
     gangs = [session.jobs[key] for key in session.history.lost_ranks.losses]
     return sorted(gangs, key=lambda gang: gang.sort_key)
 
@@ -109,9 +108,9 @@ def start_job(session: Session, shares: QueueShares, job: Job, *, explain: bool 
 def keep(
     session: Session, shares: QueueShares, job: Job, *, is_partial: bool = False
 ) -> Waiting | None:
-    """Keep what a started job lacks of its `minResources`, or return why that is not possible.
+    """Keep room for what a started job lacks of its `minResources`, or return why that fails.
 
-    With `is_partial`, what is free is kept even so.
+    With `is_partial`, whatever is free is kept even if that is too little.
     """
     release_kept(session, shares, job)
     placed = [task for task in job.tasks if session.row_of(task) is not None]
@@ -181,7 +180,7 @@ def _place(session: Session, shares: QueueShares, job: Job, *, explain: bool) ->
 
 
 class _Placeholders:
-    """Takes from `lacking` what it finds room for."""
+    """Places one job's placeholders, and subtracts from `lacking` what has found room."""
 
     def __init__(
         self, session: Session, shares: QueueShares, job: Job, lacking: Counter[str]

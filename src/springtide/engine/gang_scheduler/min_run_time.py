@@ -16,7 +16,7 @@ COOLDOWN: Final = "volcano.sh/cooldown-time"
 
 
 class MinRunTime:
-    """`protected` has the pods that are too young to be victims: until when, by uid.
+    """Finds the pods that are too young to evict. `protected` says until when, by uid.
 
     A pod without a start time, or with one in the future, counts from when it was first seen bound.
     """

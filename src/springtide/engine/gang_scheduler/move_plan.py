@@ -44,11 +44,11 @@ from springtide.model.volumes import ClaimVolume
 from springtide.model.workload import HASH_LABEL
 
 MOVES_MAX: Final = 8
-"""So many moves are under way at a time."""
+"""The most moves that are under way at a time."""
 _PLAN_MOVES_MAX: Final = 32
 """A gang that needs more moves than this gets none."""
 _SOURCES_MAX: Final = 64
-"""The nodes that are tried for one gang."""
+"""The most nodes that the search tries to clear for one gang."""
 _GANGS_MAX: Final = 8
 _OVERDUE_S: Final = 300
 """A pod that is still there so long after its grace period is not expected to leave."""
@@ -87,7 +87,7 @@ def plan_moves(
 
 
 def reserved_nodes(claims: Sequence[RoomClaim]) -> set[str]:
-    """Return the nodes that take no successor. A gang with a `return-hold` needs no others."""
+    """Return the claimed nodes, to which no replica moves. A `return-hold` overrides starvation."""
     returning = {claim.holder for claim in claims if claim.reason is ClaimReason.RETURN_HOLD}
     nodes: set[str] = set()
     for claim in claims:
@@ -110,7 +110,7 @@ def _waiting_gangs(session: Session, reasons: Mapping[str, Waiting]) -> list[Job
 
 
 def _with_enough_free(session: Session, gangs: Sequence[Job]) -> list[Job]:
-    """Return the first gang of each kind. A move frees no accelerator in sum."""
+    """Return the first gang of each kind that has enough free accelerators: moves free none."""
     resources = {gang.resource for gang in gangs}
     free = {name: free_by_row(session, name, is_accelerator=True).sum() for name in resources}
     kinds: dict[Hashable, Job] = {}
@@ -122,7 +122,7 @@ def _with_enough_free(session: Session, gangs: Sequence[Job]) -> list[Job]:
 
 
 class _Planner:
-    """Its searches leave the moves applied to the session."""
+    """Searches for the moves for one gang. Each search leaves its moves applied to the session."""
 
     def __init__(
         self,
@@ -172,7 +172,7 @@ class _Planner:
         return []
 
     def clear_home(self, gang: Job) -> list[NewMove]:
-        """Return the moves that clear the reserved nodes of a gang, onto any other nodes."""
+        """Return the moves that clear the nodes of a gang's `return-hold`, onto any other nodes."""
         rows = self._movable.keys() & self._session.preference(gang).rows.values()
         sources = sorted(rows, key=lambda row: (len(self._movable[row]), row))[:_SOURCES_MAX]
         return [move for row in sources for move in self._clear(gang, row, self._unreserved)]
@@ -188,7 +188,7 @@ class _Planner:
         return {item.node for item in placed}
 
     def _clear(self, gang: Job, source: int, targets: Bool) -> list[NewMove]:
-        """Move all replicas off a row if the gang can then use it. Otherwise change nothing."""
+        """Move all replicas off a node if the gang can then use the node, or change nothing."""
         session, moves = self._session, []
         targets = targets & (np.arange(len(targets)) != source)
         session.fork()
@@ -217,7 +217,7 @@ class _Planner:
         job = replace(replica.job, owner="", pending=(task,))
         if shares.problem(job) or shares.exceeded(job, task.amounts):
             return ""
-        # It must fit beside the old replica, and the spread must still hold without that one.
+        # The successor must fit beside the old replica, and be well spread once that is gone.
         targets = targets & (session.scores(job, task) > NO_FIT)
         if asks_to_spread(pod):
             targets[[row for row in map(session.row_of, job.running) if row is not None]] = False
@@ -234,7 +234,7 @@ class _Planner:
 def _movable_replicas(
     session: Session, deployments: Mapping[str, DeploymentState]
 ) -> dict[int, list[Replica]]:
-    """Return by row the replicas of these Deployments that may move, the largest first."""
+    """Return the replicas of these Deployments that may move, by node, the largest first."""
     ledger, budgets = session.ledger, EvictionBudgets(session.input.budgets)
     storage = session.tables.framework.storage or StorageObjects()
     by_row = defaultdict(list)
@@ -254,19 +254,20 @@ def _movable_replicas(
 
 
 def is_ready(job: Job, deployment: DeploymentState) -> bool:
-    """A ReplicaSet that gains a pod removes one that is not ready, whatever the deletion costs."""
+    """Return whether a Deployment has all its pods, and all of them are ready."""
+    # A ReplicaSet that gains a pod deletes one that is not ready, whatever the deletion costs.
     is_complete = len(job.tasks) == deployment.replicas
     return is_complete and all(task.pod.ready == "True" for task in job.tasks)
 
 
 def _may_move(job: Job, task: Task) -> bool:
-    """Return whether a pod is a replica that stands alone, and has not opted out of evictions."""
+    """Return whether a pod is an independent replica that has not opted out of evictions."""
     pod, annotations = task.pod, task.pod.annotations
     if not (task.count and is_replica(pod)) or pod.gang_links or pod.facts.restarts_with_group:
         return False
     if pod.spec.unknown_fields:
         return False  # No node is known to suit its successor.
-    # A member in the full mode has state, and a notebook has a user's work.
+    # A replica in our sidecar's full mode has state, and a notebook has a user's work.
     if REPLICA in annotations or is_notebook(pod) or is_protected(job, task):
         return False
     if annotations.get(SAFE_TO_EVICT, "true") != "true":

@@ -1,7 +1,7 @@
-"""Begins the moves of replicas, and takes each move to its end.
+"""Moves replicas to other nodes, step by step, to make room for waiting gangs.
 
-A move is read from the mark on its successor in every cycle, so a new leader goes on with it. A
-scheduler that may not move replicas knows no Deployment, and therefore undoes what it finds.
+A move is read from the annotation on its successor pod in every cycle, so a new leader goes on with
+it. A scheduler that may not move replicas knows no Deployment, and so undoes the moves it finds.
 """
 
 from collections.abc import Iterator, Sequence
@@ -32,11 +32,11 @@ from springtide.model.workload import HASH_LABEL
 
 PLAN_INTERVAL_S: Final = 30
 PLACE_S_MAX: Final = 120
-"""For a successor to appear, and again to get its node."""
+"""The time limit for a successor pod to be created, and again to get its node."""
 LOAD_S_MAX: Final = 3600
-"""For a successor to become ready, from its creation."""
+"""The time limit for a successor pod to become ready, from its creation."""
 JOIN_S_MAX: Final = 300
-"""For an available successor to take the replica's place."""
+"""The time limit for an available successor pod to take the replica's place."""
 PAUSE_S: Final = 600
 """After a move was undone, the Deployment is left alone for this long, and then twice as long."""
 _PAUSE_S_MAX: Final = 24 * 3600
@@ -56,7 +56,7 @@ class _Pause(NamedTuple):
 
 
 class Mover:
-    """Places successors, and leaves the writes to the caller.
+    """Decides the next step of each move, and places successor pods. The caller does the writes.
 
     New moves are looked for once in `interval_s`, and only while no other move is under way.
     """
@@ -187,7 +187,7 @@ class Mover:
 def _obstacle(
     session: Session, item: _Successor, deployment: DeploymentState | None, *, is_wanted: bool
 ) -> str:
-    """Return why a move cannot go on. Otherwise give a pending successor its node."""
+    """Return why a move cannot go on, or else assign a pending successor's node and return ''."""
     pod, mark = item.task.pod, item.mark
     is_changed = deployment is None or deployment.generation != mark.generation
     if is_changed and session.input.deployments is not None:
@@ -196,7 +196,7 @@ def _obstacle(
         return f"{mark.replica} has gone during its move"
     if is_wanted and pod.ready != "True":
         return f"another pod needed the room of the successor {pod.name}"
-    # One that does not fit is tried again, because its resource claims may be yet to come.
+    # A successor that does not fit is tried again: its ResourceClaims may not exist yet.
     row, is_pending = session.ledger.rows.get(mark.node), session.row_of(item.task) is None
     if row is not None and is_pending and item.job.pending and not validate_job(session, item.job):
         session.allocate(item.job, replace(item.task, rank=item.replica.task.rank), row)

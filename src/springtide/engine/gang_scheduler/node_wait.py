@@ -1,4 +1,4 @@
-"""Chooses between buying and evicting: a pod that may get a new node evicts nothing."""
+"""Finds the pods that must not evict yet, because an autoscaler may add a node for them."""
 
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
@@ -22,7 +22,7 @@ class NodeWait(NamedTuple):
 
 
 class NodeWaits:
-    """Knows since when each pod has been unschedulable."""
+    """Tracks since when each pod has been unschedulable, and finds the jobs that wait for nodes."""
 
     def __init__(self) -> None:
         self._since_s: dict[str, float] = {}
@@ -49,7 +49,7 @@ class NodeWaits:
 
 
 def _unschedulable_s(pod: Pod, now_s: float) -> float:
-    """The pod's condition keeps a new leader from starting the delay again."""
+    """Return since when a pod is unschedulable, from its condition, which outlives a leader."""
     is_marked = pod.scheduled_reason == UNSCHEDULABLE
     return min((is_marked and parse_timestamp(pod.scheduled_since)) or now_s, now_s)
 

@@ -1,4 +1,4 @@
-"""Releases gangs whose first bind did not complete, as after a denied bind or a crash.
+"""Evicts gangs of which only some pods were bound, as after a denied bind or a crash.
 
 Each pod of a first bind names the next one, in a ring. If only some of them get bound, a bound pod
 names one that is not. A bound pod never becomes unbound and its replacement has another uid, so a
@@ -18,7 +18,7 @@ from springtide.model.workload import HASH_LABEL
 
 FIRST_BIND_ANNOTATION: Final = "springtide.io/first-bind-next"
 BOUND_MINIMUM_ANNOTATION: Final = "springtide.io/bound-with-minimum"
-"""The mark of earlier releases, which cannot tell an incomplete bind from a lost pod."""
+"""Written by earlier releases. It cannot tell an incomplete bind from a lost pod."""
 _COUNT: Final = re.compile("[0-9]{1,9}")
 
 
@@ -30,7 +30,7 @@ def first_bind_marks(job: Job, tasks: Sequence[Task]) -> dict[str, str]:
 
 
 class PartialGangs:
-    """A gang's timeout starts again whenever another of its pods is bound."""
+    """Evicts gangs that stay below their minimum. Each further bound pod restarts the timeout."""
 
     def __init__(self) -> None:
         self._progress: dict[str, tuple[int, float]] = {}
@@ -78,7 +78,7 @@ class PartialGangs:
 
 
 def _is_below_bound_minimum(job: Job) -> bool:
-    """Keep the promise of an earlier release's mark, except to a Deployment's healthy replicas."""
+    """Return whether a gang, other than a Deployment, has fewer pods than its annotation states."""
     pods = (task.pod for task in job.running if HASH_LABEL not in task.pod.labels)
     marks = (pod.annotations.get(BOUND_MINIMUM_ANNOTATION, "") for pod in pods)
     return any(_COUNT.fullmatch(mark) and int(mark) > len(job.running) for mark in marks)

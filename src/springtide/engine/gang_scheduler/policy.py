@@ -1,4 +1,4 @@
-"""What a `session.GangPolicy` works with: previous nodes, and the rule for chips within a node."""
+"""The inputs of a `GangPolicy`: a job's previous nodes, and the rule for chips within a node."""
 
 from collections.abc import Collection, Hashable, Mapping
 from typing import Final, Protocol

@@ -29,7 +29,12 @@ from springtide.engine.gang_scheduler.queues import (
     share_resource,
     unused_minimum,
 )
-from springtide.engine.gang_scheduler.reclaim import Claim, Loss, ReclaimRules, may_be_preempted
+from springtide.engine.gang_scheduler.reclaim import (
+    Entitlement,
+    Loss,
+    ReclaimRules,
+    may_be_preempted,
+)
 from springtide.engine.gang_scheduler.reservations import Reservations
 from springtide.engine.gang_scheduler.services import (
     has_independent_replicas,
@@ -52,7 +57,7 @@ _Filter = Callable[[Victim], object]
 
 
 class PreemptionPlan(msgspec.Struct, frozen=True):
-    """Where a job's pods go once the victims have left. They leave for `claimed` of the pods."""
+    """Where a job's pods go once the `victims` have left. The job evicts for `claimed` pods."""
 
     assignments: tuple[Assignment, ...] = ()
     victims: Sequence[Victim] = ()
@@ -62,7 +67,7 @@ class PreemptionPlan(msgspec.Struct, frozen=True):
 def required_count(job: Job) -> int:
     """Return for how many pending pods a job may evict: as in Volcano, those of its minimum.
 
-    A service needs every replica. Bare pods and those without a stated minimum each count alone.
+    A service may evict for every replica. So may bare pods, and a job without a stated minimum.
     """
     group, pod = job.group, job.pending[0].pod
     is_stated = group and group.minimum and not group.name.startswith(VOLCANO_GENERATED_PREFIX)
@@ -76,9 +81,9 @@ def required_count(job: Job) -> int:
 
 
 class VictimSearch:
-    """Plans evictions in a session from which terminating pods have been released.
+    """Searches for one job's victims at a time, in a session without the terminating pods.
 
-    It `has_met_budget` once a disruption budget has ruled out a victim.
+    `has_met_budget` is set once a PodDisruptionBudget has ruled out a victim.
     """
 
     def __init__(
@@ -112,16 +117,16 @@ class VictimSearch:
     def plan(
         self, job: Job, reason: EvictionReason, allowed: Container[EvictionReason]
     ) -> PreemptionPlan:
-        """Return the plan that starts the most pods; it is empty if no eviction helps.
+        """Return the plan that starts the most pods, which is empty if no eviction helps.
 
-        `reason` is one of those that are `allowed` for the job.
+        `reason` is the kind of eviction to try, and is one of the kinds `allowed` for the job.
         """
         best = PreemptionPlan()
-        for claim in self._claims(job, reason, allowed):
-            if claim.queues and claim.count > len(best.assignments):
-                plan = self._pursue(claim)
+        for entitlement in self._entitlements(job, reason, allowed):
+            if entitlement.queues and entitlement.count > len(best.assignments):
+                plan = self._pursue(entitlement)
                 if len(plan.assignments) > len(best.assignments):
-                    best = replace(plan, claimed=min(claim.count, len(plan.assignments)))
+                    best = replace(plan, claimed=min(entitlement.count, len(plan.assignments)))
             if len(best.assignments) == len(job.pending):
                 break
         return best
@@ -131,23 +136,23 @@ class VictimSearch:
         return set().union(*self._orders.values())
 
     def forbidding_budgets(self, victims: Iterable[Victim]) -> set[str]:
-        """Return the keys of the disruption budgets that forbid evicting these victims too."""
+        """Return the keys of the PodDisruptionBudgets that forbid evicting these victims too."""
         pods = self._evicted + self._budgeted(self._placed(victims))
         permitted = {pod.uid for pod in self._budgets.permitted(pods)}
         denied = (pod for pod in pods if pod.uid not in permitted)
         return {budget.key for pod in denied for budget in self._budgets.required_budgets(pod)}
 
-    def _claims(
+    def _entitlements(
         self, job: Job, reason: EvictionReason, allowed: Container[EvictionReason]
-    ) -> Iterable[Claim]:
+    ) -> Iterable[Entitlement]:
         count = required_count(job)
         if reason is EvictionReason.RECLAIM:
             also_preempts = EvictionReason.PREEMPT in allowed
-            return self._rules.claims(job, count, self._queues, also_preempts=also_preempts)
-        return [Claim(job, count, frozenset({job.queue}), may_be_preempted)]
+            return self._rules.entitlements(job, count, self._queues, also_preempts=also_preempts)
+        return [Entitlement(job, count, frozenset({job.queue}), may_be_preempted)]
 
     def attempt(self, job: Job, victims: Sequence[Victim] = ()) -> PreemptionPlan:
-        """Return the placement that a job would get without these victims. Changes nothing."""
+        """Return the placement that a job would get once these victims left. Changes nothing."""
         with self._session.trial():
             released = self._release(victims)
             placed, _ = start_job(self._session, self._shares, job, explain=False)
@@ -177,27 +182,29 @@ class VictimSearch:
                 order.pop(victim, None)
         return released
 
-    def _pursue(self, claim: Claim) -> PreemptionPlan:
-        if missing_pods(claim.job, claim.job.pending):
+    def _pursue(self, entitlement: Entitlement) -> PreemptionPlan:
+        if missing_pods(entitlement.job, entitlement.job.pending):
             return PreemptionPlan()
-        job, reservations = claim.job, self._reservations
-        plan = self._search_without(claim, lambda victim: reservations.goes_back(victim, job))
+        job, reservations = entitlement.job, self._reservations
+        plan = self._search_without(entitlement, lambda victim: reservations.goes_back(victim, job))
         # It takes a plan to tell which nodes the job would use.
         if reservations.wastes_evictions(plan.victims, plan.assignments):
-            return self._search_without(claim, reservations.evicted_for)
+            return self._search_without(entitlement, reservations.evicted_for)
         return plan
 
-    def _search_without(self, claim: Claim, is_spared: _Filter) -> PreemptionPlan:
-        plan = self._search(claim, self._candidates(claim, is_spared))
+    def _search_without(self, entitlement: Entitlement, is_spared: _Filter) -> PreemptionPlan:
+        plan = self._search(entitlement, self._candidates(entitlement, is_spared))
         # Limits apply last, or victims that turn out to be useless would use them up.
-        if len(list(self._permitted(claim, plan.victims))) < len(plan.victims):
-            return self._search(claim, self._permitted(claim, self._candidates(claim, is_spared)))
+        if len(list(self._permitted(entitlement, plan.victims))) < len(plan.victims):
+            return self._search(
+                entitlement, self._permitted(entitlement, self._candidates(entitlement, is_spared))
+            )
         return plan
 
-    def _search(self, claim: Claim, candidates: Iterator[Victim]) -> PreemptionPlan:
+    def _search(self, entitlement: Entitlement, candidates: Iterator[Victim]) -> PreemptionPlan:
         victims: list[Victim] = []
-        job, best, too_few = claim.job, PreemptionPlan(), 0
-        while len(best.assignments) < claim.count:
+        job, best, too_few = entitlement.job, PreemptionPlan(), 0
+        while len(best.assignments) < entitlement.count:
             tried = len(victims)
             victims = [*victims, *islice(candidates, max(tried, 1))]
             if len(victims) == tried:
@@ -209,14 +216,14 @@ class VictimSearch:
             return best
         enough = bisect_left(
             range(len(best.victims)),
-            min(len(best.assignments), claim.count),
+            min(len(best.assignments), entitlement.count),
             lo=too_few + 1,
             key=lambda count: len(self.attempt(job, victims[:count]).assignments),
         )
-        return self._spare(claim, self.attempt(job, victims[:enough]))
+        return self._spare(entitlement, self.attempt(job, victims[:enough]))
 
-    def _spare(self, claim: Claim, plan: PreemptionPlan) -> PreemptionPlan:
-        job, needed = claim.job, min(len(plan.assignments), claim.count)
+    def _spare(self, entitlement: Entitlement, plan: PreemptionPlan) -> PreemptionPlan:
+        job, needed = entitlement.job, min(len(plan.assignments), entitlement.count)
 
         def without(spared: set[Victim]) -> PreemptionPlan:
             smaller = self.attempt(job, [victim for victim in plan.victims if victim not in spared])
@@ -229,9 +236,9 @@ class VictimSearch:
             plan = without({victim})
         return plan
 
-    def _candidates(self, claim: Claim, is_spared: _Filter) -> Iterator[Victim]:
-        session, job, task = self._session, claim.job, claim.job.pending[-1]
-        order, turns = self._order(job, claim.queues)
+    def _candidates(self, entitlement: Entitlement, is_spared: _Filter) -> Iterator[Victim]:
+        session, job, task = self._session, entitlement.job, entitlement.job.pending[-1]
+        order, turns = self._order(job, entitlement.queues)
         if not order:
             return
         kinds = {session.evaluate(job, job.pending[0]), session.evaluate(job, task)}
@@ -240,19 +247,21 @@ class VictimSearch:
             if is_spared(victim):
                 return False
             is_usable = any(not kind.is_excluded(row) for row in victim.rows for kind in kinds)
-            return is_usable and self._holds_capacity(victim) and claim.permits(victim, _NO_LOSS)
+            return (
+                is_usable and self._holds_capacity(victim) and entitlement.permits(victim, _NO_LOSS)
+            )
 
         if (cheapest := next(filter(is_useful, order), None)) is None:
             return
-        # A return saves minutes, and a dearer victim may lose hours.
+        # A return to the previous node saves minutes, and a costlier victim may lose hours.
         work_max = cheapest.cost.work
-        rows_held = Counter(
+        row_counts = Counter(
             victim
             for row in self._previous_rows(job)
             for victim in self._on_row.get(row, ())
             if victim in order and victim.cost.work <= work_max
         )
-        on_previous = sorted(rows_held, key=lambda item: (item.cost, -rows_held[item]))
+        on_previous = sorted(row_counts, key=lambda item: (item.cost, -row_counts[item]))
 
         def select(returning: Iterable[Victim], others: Iterable[Victim]) -> Iterator[Victim]:
             seen = set()
@@ -267,7 +276,7 @@ class VictimSearch:
             yield from turns.reorder(select(on_previous, order), on_previous, select)
 
     def _previous_rows(self, job: Job) -> list[int]:
-        """Return the row of each rank that a job's unbound pods can take."""
+        """Return the previous nodes of the ranks that a job's unbound pods can take."""
         session = self._session
         rows = session.preference(job).rows
         if has_independent_replicas(job):
@@ -281,7 +290,7 @@ class VictimSearch:
         resource = share_resource(job)
         amount = requested(job.pending[-1:], resource)
         below = job.priority if job.queue in queues else inf
-        # For other jobs than services, the claim has chosen between the queues.
+        # Except for services, the entitlement has already chosen between the queues.
         by_queue = runs_service(job)
         key = (queues, below, resource, amount, by_queue)
         if key not in self._orders:
@@ -299,20 +308,20 @@ class VictimSearch:
                 self._turns[key] = Turns(self._teams, order, by_queue=by_queue)
         return self._orders[key], self._turns.get(key)
 
-    def _permitted(self, claim: Claim, victims: Iterable[Victim]) -> Iterator[Victim]:
+    def _permitted(self, entitlement: Entitlement, victims: Iterable[Victim]) -> Iterator[Victim]:
         """Skip victims once their queue has lost what it borrowed, or a budget is used up."""
         lost: dict[str, Loss] = defaultdict(Loss)
         chosen: list[Victim] = []
         counted: set[str] = set()
         for victim in victims:
             loss = lost[victim.job.queue]
-            if claim.permits(victim, loss) and not self._exceeds_budgets([*chosen, victim]):
+            if entitlement.permits(victim, loss) and not self._exceeds_budgets([*chosen, victim]):
                 self._add_loss(loss, victim, counted)
                 chosen.append(victim)
                 yield victim
 
     def _add_loss(self, loss: Loss, victim: Victim, counted: set[str]) -> None:
-        """Add all that `_release` frees of a victim, except for the uids that are `counted`."""
+        """Add what evicting a victim frees to its queue's `loss`, except for the `counted` uids."""
         for task in victim.tasks:
             if task.pod.uid not in counted and self._session.row_of(task) is not None:
                 counted.add(task.pod.uid)
@@ -348,7 +357,7 @@ class VictimSearch:
     def _release(self, victims: Sequence[Victim]) -> list[tuple[Job, Task]]:
         released = self._placed(victims)
         for job, task in released:
-            # Volcano looks for no victims on a node that lacks the devices of a claim.
+            # Volcano looks for no victims on a node that lacks the devices of a ResourceClaim.
             keeps_claims = self._session.input.is_behind_volcano and bool(task.pod.node_name)
             self._session.release(task.pod.uid, keeps_claims=keeps_claims)
             self._shares.charge(job, (task,), -1)

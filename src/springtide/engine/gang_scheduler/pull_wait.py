@@ -1,11 +1,11 @@
-"""Lets a gang wait for its previous nodes if it then runs sooner than it would after a pull.
+"""Lets a gang wait for its previous nodes if it then runs sooner than after an image pull.
 
 That is known only of terminating pods, which have a deadline. The gang keeps its places meanwhile,
 since losing one to another job would cost far more than the pull.
 
-A gang that moves into another's home makes both pull, and their homes overlap from then on. Just
-after an eviction, those nodes are also the next that a rising peak needs. So it leaves them alone
-for as long after the eviction as its pull takes.
+A gang that moves into another gang's home makes both pull, and their homes overlap from then on.
+Just after an eviction, those nodes are also the next that a growing service needs. So the gang
+stays off them for as long after the eviction as its own pull would take.
 """
 
 from collections.abc import Sequence
@@ -21,7 +21,7 @@ from springtide.model.room_claim import ClaimReason, RoomClaim
 from springtide.model.workload_record import Home
 
 _REMOVAL_S: Final = 10
-"""The time that a kubelet gets to remove a pod after its grace period, or Kubernetes its claims."""
+"""The time allowed after a grace period for the removal of a pod, or of its ResourceClaims."""
 
 
 def wait_or_start(
@@ -31,9 +31,9 @@ def wait_or_start(
     placed: tuple[Assignment, ...],
     claims: list[RoomClaim],
 ) -> Started:
-    """Return a job's assignments or, with the reason, the places for which it waits instead.
+    """Return a job's assignments, or else the places for which the job waits and the reason.
 
-    The places for which it waits are added to the `claims`.
+    If the job waits, a claim on those places is added to `claims`.
     """
     busy = {item.previous_node for item in placed if item.miss is MissReason.NODE_BUSY}
     if not busy or job.minimum == 1 or job.running:
@@ -65,7 +65,7 @@ def wait_or_start(
 
 
 def _displaced_home(session: Session, job: Job, placed: Sequence[Assignment]) -> Home | None:
-    """Return the most recently left home that a gang of no higher priority would move into."""
+    """Return the newest home that the job would take from a gang of at least its own priority."""
     nodes = {item.node for item in placed if item.miss is MissReason.NODE_BUSY}
     homes = [
         home

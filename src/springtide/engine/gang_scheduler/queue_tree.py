@@ -1,4 +1,4 @@
-"""The hierarchy of queues, and how an amount is divided in it. Nothing here reads a cluster."""
+"""The hierarchy of queues, and how a resource is divided among them. It reads no cluster."""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
@@ -17,7 +17,7 @@ class Demand(NamedTuple):
 
 
 class QueueTree:
-    """`paths` lead from each queue up to the root, and list parents before their children.
+    """The hierarchy of Volcano Queues. `paths` lead from each queue to the root, parents first.
 
     If there is no Queue at all, each of `names` is a queue of weight 1.
     """
@@ -38,7 +38,7 @@ class QueueTree:
                 reached.append(child)
 
     def lineage(self, name: str) -> list[str]:
-        """Return a name and its ancestors' names, up to the root, a missing queue or a repetition."""
+        """Return a queue's name and its ancestors', up to the root, a missing queue or a cycle."""
         names: dict[str, None] = {}
         while name in self._parents and name not in names:
             names[name], name = None, self._parents[name]

@@ -1,7 +1,7 @@
 """Queue accounting: what each queue uses, may use, and is entitled to in the whole cluster.
 
 Fair shares are computed per accelerator resource, and on CPU for jobs without accelerators. A queue
-may borrow beyond its fair share up to its limit. What inference uses belongs to its queue's share.
+may borrow beyond its fair share up to its limit. Services count against their queue's share too.
 """
 
 import heapq
@@ -30,7 +30,7 @@ _QUOTA_PREFIXES: Final = ("count/", "requests.", "limits.")
 
 
 class QueueAccount(msgspec.Struct, kw_only=True):
-    """Amounts by resource. `used` and `demand` include those of child queues.
+    """One queue's usage and shares, by resource. `used` and `demand` include its child queues.
 
     `quota` is the part of `fair_share` that comes from `guarantee` and `deserved`.
     """
@@ -49,19 +49,18 @@ def share_resource(job: Job) -> str:
 
 
 def requested(tasks: Iterable[Task], resource: str) -> int:
-    """Return the total request of tasks."""
     if resource == "pods":
         return sum(1 for _ in tasks)
     return sum([task.amounts.get(resource, 0) for task in tasks])
 
 
 def next_tasks(job: Job) -> Sequence[Task]:
-    """Return the fewest pending tasks that can start."""
+    """Return the fewest pending pods that can start: those that reach the minimum, or else one."""
     return job.pending[: max(job.minimum - len(job.running), 1)]
 
 
 def unbound(task: Task) -> Task:
-    """Return a task as its replacement would be. A bound pod fits only its own node and devices."""
+    """Return a pod as its replacement would be, since a bound pod fits only its own node."""
     if not task.pod.node_name:
         return task
     return replace(task, pod=replace(task.pod, node_name="", made_claims=()))
@@ -84,7 +83,7 @@ def uncreated(job: Job, resource: str) -> int:
 
 
 def unused_minimum(job: Job) -> int:
-    """Return how much of its `minResources`, in its share resource, a job's running pods lack."""
+    """Return how much of a job's `minResources` its running pods leave unused, in its resource."""
     if not (job.group and job.group.min_resources) or job.succeeded:
         return 0
     resource = share_resource(job)
@@ -92,7 +91,7 @@ def unused_minimum(job: Job) -> int:
 
 
 class QueueShares:
-    """The accounts of one cycle. `accounts` start with the root."""
+    """The usage, limits and fair shares of all queues in one cycle. `accounts[0]` is the root."""
 
     def __init__(
         self,
@@ -123,7 +122,6 @@ class QueueShares:
             self._divide(resource, services)
 
     def problem(self, job: Job) -> str:
-        """Return why a job's queue takes no jobs, or ''."""
         return self.tree.problem(job.queue)
 
     def charge(self, job: Job, tasks: Sequence[Task], sign: int = 1) -> None:
@@ -148,9 +146,9 @@ class QueueShares:
             account.used = dict(used)
 
     def in_order(self, jobs: Iterable[Job], *, partial_first: bool = True) -> Iterator[Job]:
-        """Yield the next job of the neediest queue, given what was charged for earlier jobs.
+        """Yield jobs, each from the neediest queue, given what was charged for the earlier jobs.
 
-        A service that could take that job's place goes first.
+        A service that could evict the next job goes before that job.
         """
         queues: dict[str, deque[Job]] = defaultdict(deque)
         for job in jobs:
@@ -177,9 +175,10 @@ class QueueShares:
                     services.add(name)
 
     def outranks(self, job: Job, other: Job) -> bool:
-        """Return whether a job is a service that goes before another, whatever the fair shares.
+        """Return whether `job` is a service that goes before `other`, whatever the fair shares.
 
-        A queue's priority says otherwise. So does its quota, which is for the caller to check.
+        The service needs a higher priority, and a queue of no lower priority. The caller checks
+        quotas.
         """
         if job.priority <= other.priority or not runs_service(job):
             return False
@@ -201,7 +200,7 @@ class QueueShares:
                 self._promised[queue.name, resource] += sign * amount
 
     def admit(self, job: Job) -> tuple[Job, str]:
-        """Return the job with the pending tasks that its queue allows, and the limit reached."""
+        """Return the job with only the pods that its queue allows, and the limit that it met."""
         message = ""
         for account, resource, limit in self._limits(job.queue):
             if (capped := cap(job, resource, limit - self._taken(account, resource))) is not job:
@@ -211,7 +210,7 @@ class QueueShares:
         return job, message
 
     def exceeded(self, job: Job, amounts: Amounts) -> str:
-        """Return the limit that these amounts would exceed in a job's queue, or ''."""
+        """Describe the queue limit that these further amounts would exceed, or return ''."""
         for account, resource, limit in self._limits(job.queue):
             if amounts.get(resource, 0) > max(limit - self._taken(account, resource), 0):
                 return _describe(account, resource, limit)
@@ -231,7 +230,7 @@ class QueueShares:
         return account.quota[resource] - account.used[resource] + ROUNDING
 
     def order(self, job: Job) -> tuple[bool, int, float]:
-        """Return the sort key of a queue whose next job this is. Borrowers go last."""
+        """Return the sort key of a queue whose next job is `job`. Queues that borrow go last."""
         account, resource = self.by_name[job.queue], share_resource(job)
         used, share = account.used[resource], account.fair_share[resource] + ROUNDING
         needed = requested(next_tasks(job), resource)
@@ -283,7 +282,7 @@ class QueueShares:
                     account.demand[resource] += used + more
 
     def _foremost_services(self, jobs: Collection[Job]) -> list[Job]:
-        """Return the running services that outrank all training."""
+        """Return the services that outrank every job that is not a service."""
         highest: dict[str, Job] = {}
         services = []
         for job in jobs if len(self.accounts) > 2 else ():  # noqa: PLR2004 - the root and one queue
@@ -326,7 +325,7 @@ class QueueShares:
 
 
 def free_by_row(session: Session, resource: str, *, is_accelerator: bool) -> Int64:
-    """Return what is free on each row, and 0 for nodes that take no pods."""
+    """Return how much of a resource is free on each node, and 0 for nodes that take no pods."""
     ledger = session.ledger
     sizes, unused = (amounts.tolist() for amounts in session.account(resource).amounts())
     free = np.zeros(ledger.count, np.int64)
@@ -347,7 +346,7 @@ def cap(job: Job, resource: str, remaining: float) -> Job:
     excess: set[str] = set()
     for task in required_first(job, job.pending):
         amount = requested((task,), resource)
-        # A pod that shares a claim must not start without the pod that pays for it.
+        # A pod that shares a ResourceClaim must not start without the pod that is charged for it.
         is_sharer = excess and task.count and not amount and resource == job.resource
         if is_sharer or (amount and amount > remaining):
             excess.add(task.pod.uid)

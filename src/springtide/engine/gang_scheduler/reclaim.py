@@ -1,15 +1,14 @@
 """Decides from which queues a job may reclaim, and for how many of its pods.
 
-A queue's quota, from `guarantee` and `deserved`, holds in the whole cluster. Shares by weight hold
-in a pool: the nodes that a job can use. Idle devices elsewhere therefore hide no borrower.
-Where pools overlap, a victim is spared if the shares of its own pool would let it take the devices
-back.
+A queue's quota, from `guarantee` and `deserved`, applies to the whole cluster. Shares by weight
+apply to a *pool*: the nodes that a job can use. Idle devices elsewhere therefore hide no borrower.
+Where pools overlap, a victim is spared if its own pool's shares would let it take the devices back.
 
-A service goes by priority instead, in every queue that exceeds its quota. So the others share only
-what the services leave.
+A service reclaims by priority instead, from every queue that exceeds its quota. So the other jobs
+share only what the services leave.
 
-Only bound pods put running pods at risk: a placement or a reservation may never be bound, and
-`minResources` may never be used. These count only when they are what is taken.
+Running pods are evicted only for what their queue's bound pods use: a placement or a reservation
+may never be bound, and `minResources` may never be used. These count only when they are taken.
 """
 
 from collections import Counter
@@ -45,18 +44,17 @@ _NO_QUEUE: Final = ""
 
 
 class Loss(msgspec.Struct, frozen=True):
-    """What a queue loses, by resource: its `pods`, the `bound` ones of them, and what is `kept`."""
+    """What a queue loses, by resource: placed `pods`, the `bound` ones of them, and `kept` room."""
 
     pods: Counter[str] = msgspec.field(default_factory=Counter)
     bound: Counter[str] = msgspec.field(default_factory=Counter)
     kept: Counter[str] = msgspec.field(default_factory=Counter)
 
 
-class Claim(msgspec.Struct, frozen=True):
-    """The pods of a job that may reclaim, and the queues of their victims.
+class Entitlement(msgspec.Struct, frozen=True):
+    """What a preemptor may evict: victims in these `queues`, until `count` pods of the `job` fit.
 
-    Victims are added until `count` of the pods fit. `permits` tells whether a victim may be taken,
-    given what its queue has already lost.
+    `permits` tells whether a victim may be taken, given what the victim's queue has already lost.
     """
 
     job: Job
@@ -66,12 +64,13 @@ class Claim(msgspec.Struct, frozen=True):
 
 
 def may_be_preempted(victim: Victim, _: Loss) -> bool:
-    """No quota protects a leader within its queue, so it is never left without its workers."""
+    """Return whether a job of the same queue may take a victim: any but kept `minResources`."""
+    # No quota protects a job within its queue, so a launcher would be left without its workers.
     return bool(victim.tasks) or not victim.cost.is_running
 
 
 class _Pool(msgspec.Struct, frozen=True, eq=False):
-    """A resource on some rows. `shares` caches the results of `_pool_shares`."""
+    """A resource on the nodes that a job can use. `shares` caches the results of `_pool_shares`."""
 
     resource: str
     rows: Bool
@@ -79,9 +78,9 @@ class _Pool(msgspec.Struct, frozen=True, eq=False):
 
 
 class _Usage:
-    """What each queue holds of one resource on each row, including its child queues.
+    """What each queue, with its child queues, uses of one resource on each node.
 
-    `bound` is the part that bound pods hold, on all rows.
+    `bound` is the part that bound pods use, on all nodes together.
     """
 
     def __init__(self, session: Session, shares: QueueShares, resource: str) -> None:
@@ -101,7 +100,7 @@ class _Usage:
         self.capacity = self._amounts[0] + free
 
     def update(self, job: Job, tasks: Sequence[Task]) -> None:
-        """Follow tasks to where the session has them now."""
+        """Count these pods on the nodes where the session has them now, if on any."""
         for task in tasks:
             before, row = self._rows.get(task.pod.uid), self._session.row_of(task)
             if row != before and (amount := requested((task,), self._resource)):
@@ -120,7 +119,7 @@ class _Usage:
 
 
 class ReclaimRules:
-    """The rules of one cycle, in which `waiting` are the jobs that lack capacity."""
+    """Decides what jobs may reclaim in one cycle. `waiting` are the jobs that lack capacity."""
 
     def __init__(self, session: Session, shares: QueueShares, waiting: Sequence[Job]) -> None:
         self._session = session
@@ -136,13 +135,13 @@ class ReclaimRules:
         for usage in self._usages.values():
             usage.update(job, tasks)
 
-    def claims(
+    def entitlements(
         self, job: Job, count: int, queues: frozenset[str], *, also_preempts: bool
-    ) -> Iterator[Claim]:
-        """Yield a job's claims against some queues, the one that is fairest to them first.
+    ) -> Iterator[Entitlement]:
+        """Yield what a job may reclaim from these queues, the fairest entitlement first.
 
-        Only a quota is reclaimed for more than `count` pods. If a service `also_preempts`, it
-        chooses among the jobs of its own queue too.
+        Only a quota is reclaimed for more than `count` pods. A service that `also_preempts` chooses
+        among the jobs of its own queue too.
         """
         accounts, resource = self._shares.by_name, share_resource(job)
         queues = frozenset(
@@ -154,7 +153,7 @@ class ReclaimRules:
             return
         if runs_service(job):
             anywhere = queues | {job.queue} if also_preempts else queues
-            yield Claim(job, count, anywhere, partial(self._is_outranked, job))
+            yield Entitlement(job, count, anywhere, partial(self._is_outranked, job))
         pool, later = self._pool(job, job.pending), uncreated(job, resource)
         used, tried = self._usage(resource).within(pool.rows), None
         # 1. Queues above their fair share of the pool.
@@ -169,10 +168,10 @@ class ReclaimRules:
                 entitled = cap(job, resource, room - later)
                 permits = partial(self._is_above_share, entitled, pool, borrowed)
                 borrowers = frozenset(name for name in queues if borrowed[name] > 0)
-                yield Claim(entitled, min(count, len(entitled.pending)), borrowers, permits)
+                yield Entitlement(entitled, min(count, len(entitled.pending)), borrowers, permits)
         # 3. Within its quota, a queue takes from any that is above its own.
         entitled = cap(job, resource, self._shares.unused_quota(job.queue, resource) - later)
-        yield Claim(
+        yield Entitlement(
             entitled, len(entitled.pending), queues, partial(self._is_above_quota, resource)
         )
 
@@ -184,7 +183,8 @@ class ReclaimRules:
         return self._is_above_quota(share_resource(service), victim, lost)
 
     def _is_above_quota(self, resource: str, victim: Victim, lost: Loss) -> bool:
-        """A victim's own resource counts too, or a job that needs CPU could take deserved GPUs."""
+        """Return whether a victim's queue still exceeds its quota after what it has `lost`."""
+        # The victim's own resource counts too, or a job that needs CPU could take deserved GPUs.
         job, account = victim.job, self._shares.by_name[victim.job.queue]
         contested = {share_resource(job)}
         if resource not in contested and (
@@ -243,7 +243,7 @@ class ReclaimRules:
         return self._by_kind[key]
 
     def _pool_shares(self, pool: _Pool, job: Job, unlimited: str) -> Mapping[str, float]:
-        """Divide a pool for a job, as if the queue `unlimited` wanted everything.
+        """Return each queue's share of a pool, as if the queue `unlimited` wanted everything.
 
         What a queue uses elsewhere counts against its quota and its limit.
         """

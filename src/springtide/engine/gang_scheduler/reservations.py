@@ -1,8 +1,8 @@
-"""Keeps the capacity that evictions free for the job that caused them.
+"""Reserves the room that evictions free for the preemptor, the job that caused them.
 
 A reservation is checked against the cluster in every cycle. It ends when its pods are bound or
-gone, or when they would no longer fit, which includes a victim that outstays its grace period
-and the timeout. A victim has left only once Kubernetes has deallocated its claims.
+gone, or when they would no longer fit, which includes a victim that outstays its grace period and
+the timeout. A victim has left only once Kubernetes has deallocated its ResourceClaims.
 
 An eviction should start a job. So a reservation is final in the cycle in which it can be bound, and
 until then it yields only to a job that puts its evictions to use.
@@ -37,7 +37,7 @@ from springtide.model.pod import Pod
 from springtide.model.room_claim import ClaimReason, RoomClaim
 
 NEAR_S: Final = 120
-"""A pod whose deadline is so near is worth waiting for: victims would need a grace period too."""
+"""A pod whose grace period ends this soon is waited for: a victim would need one too."""
 PROMPT_EXIT_S: Final = 15
 """Most pods exit long before their deadline, so even one with a long grace period gets this time."""
 _CLEANUP_S: Final = 60
@@ -57,10 +57,10 @@ class _Leaving(NamedTuple):
 
 
 class Reservations:
-    """`plans` are the reserved placements by job, and `evictions` their victims by uid.
+    """Tracks the preemptors' reserved placements (`plans`, by job) and their victims (`evictions`).
 
-    `leaving` has, by uid, the pods that are expected to free their capacity. `since_s` also has those
-    that are overdue or may stay for long. Kueue or an earlier leader evicted the `inherited_victims`.
+    `leaving` has, by uid, the pods that are expected to free their room. `since_s` also has pods
+    that are overdue or may stay long. Kueue or an earlier leader evicted the `inherited_victims`.
     """
 
     def __init__(self) -> None:
@@ -73,7 +73,7 @@ class Reservations:
         self._evicted_for: dict[str, set[_Evicted]] = {}
 
     def copy(self) -> Self:
-        """Return reservations on which `reserve` can be tried."""
+        """Return a copy on which `reserve` can be tried."""
         other = copy(self)
         other.plans = dict(self.plans)
         other._evicted_for = {key: set(items) for key, items in self._evicted_for.items()}  # noqa: SLF001
@@ -109,7 +109,7 @@ class Reservations:
                         session, replace(self.evictions[uid], job=job.key, task=task), result
                     )
         for gone in session.input.gone_pods:
-            # Kubernetes deallocates claims at once, but its controller may be restarting.
+            # Kubernetes deallocates ResourceClaims at once, unless its controller is restarting.
             ended_s = session.history.ended_s[gone.uid]
             self.since_s.setdefault(gone.uid, before.get(gone.uid, ended_s))
             if clock.is_before(ended_s + timeout_s):
@@ -120,7 +120,7 @@ class Reservations:
     def _awaited_until_s(
         self, session: Session, pod: Pod, *, is_updated: bool, is_calm: bool
     ) -> float:
-        """Return until when jobs wait for a terminating pod, and neither evict nor ask for a node."""
+        """Return until when jobs wait for a terminating pod, instead of evicting or scaling up."""
         since_s, timeout_s = self.since_s[pod.uid], session.config.reservation_s
         deadline_s = parse_timestamp(pod.deleted)
         is_victim = pod.uid in self.evictions or pod.uid in self.inherited_victims
@@ -134,7 +134,7 @@ class Reservations:
         return since_s + min(PROMPT_EXIT_S, timeout_s)
 
     def _inherit_evictions(self, session: Session) -> None:
-        """Finish the eviction of a gang that an earlier leader has broken: the rest cannot work."""
+        """Evict the rest of a gang that an earlier leader evicted in part, and that cannot work."""
         message = "an earlier leader has evicted the rest of the gang"
         for job in session.jobs.values():
             if job.error or not (job.running and session.history.evicted.is_half_evicted(job)):
@@ -148,7 +148,7 @@ class Reservations:
                     )
 
     def _inherit_victims(self, session: Session) -> None:
-        """Find Kueue's victims, and an earlier leader's: in its records, or by the pods that wait."""
+        """Find the terminating pods that Kueue or an earlier leader has evicted."""
         # Kueue admits the preemptor at once, while its victim may still be saving a checkpoint.
         self.inherited_victims |= session.input.kueue.evicted
         nominations, awaited = session.input.nominations, set()
@@ -165,7 +165,7 @@ class Reservations:
                 self.inherited_victims.update(task.pod.uid for task in job.terminating)
 
     def evict(self, session: Session, eviction: Eviction, result: CycleResult) -> None:
-        """Evict a pod. Its job starts no pods while this one counts towards its minimum."""
+        """Evict a pod. Its job starts no new pods meanwhile, since this pod still looks running."""
         uid = eviction.task.pod.uid
         self.evictions[uid] = eviction
         until_s = self.since_s.setdefault(uid, session.now_s) + session.config.reservation_s
@@ -198,7 +198,7 @@ class Reservations:
                 self.cancel(key)
 
     def _hand_over(self, key: str, plan: Sequence[Assignment]) -> set[_Evicted]:
-        """Return the evictions that a plan puts to use by taking a part of a job's reservation."""
+        """Return the evictions that a plan inherits by taking part of another reservation."""
         taken, left = {item.node for item in plan}, {item.node for item in self.plans[key]}
         used = {item for item in self._evicted_for[key] if item.node in taken}
         # Whoever takes the rest of the reservation need not use these nodes as well.
@@ -206,7 +206,7 @@ class Reservations:
         return used
 
     def evicted_for(self, victim: Victim) -> Collection[_Evicted]:
-        """Return the evictions that made room for a victim, if it has reserved pods."""
+        """Return the evictions that were made for a victim, if the victim has a reservation."""
         evicted = self._evicted_for.get(victim.job.key)
         if evicted and not all(task.pod.node_name for task in victim.tasks):
             return evicted
@@ -255,11 +255,10 @@ class Reservations:
             yield RoomClaim(holder=key, reason=ClaimReason.PREEMPTION, nodes=nodes, until_s=until_s)
 
     def cancel(self, key: str) -> None:
-        """End the reservation of a job."""
         del self.plans[key], self._evicted_for[key]
 
     def _yield_to_lost_ranks(self, session: Session) -> None:
-        """Lost ranks go before a job that has only claimed the room of another job's victims."""
+        """Cancel reservations without victims, if a gang ahead in their queue has lost ranks."""
         for gang in map(session.jobs.__getitem__, session.history.lost_ranks.losses):
             for key in list(self.plans):
                 job = session.jobs.get(key)
@@ -359,7 +358,7 @@ def _deleted_s(pod: Pod, now_s: float) -> float:
 
 
 def _updated_jobs(session: Session) -> set[str]:
-    """Return the ReplicaSets with terminating pods whose Deployment has another with pending pods."""
+    """Return the ReplicaSets with terminating pods, if another of their Deployment is growing."""
     shrinking = [job for job in session.jobs.values() if job.terminating and job.owner]
     if not shrinking:
         return set()
@@ -368,7 +367,7 @@ def _updated_jobs(session: Session) -> set[str]:
 
 
 def _lacks_replicas(session: Session) -> bool:
-    """Return whether a service has pending pods, other than an update within its `maxUnavailable`."""
+    """Return whether a service has pending pods, except in an update within `maxUnavailable`."""
     jobs = session.jobs.values()
     placed = {job.workload: 0 for job in jobs if job.pending and runs_service(job)}
     for job in jobs:

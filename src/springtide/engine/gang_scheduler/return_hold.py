@@ -38,7 +38,7 @@ def home_claims(session: Session) -> Iterator[RoomClaim]:
 
 
 class UnusableReturnHolds:
-    """Ends the `return-hold` of a gang that has its pods, and would not start even on an empty home.
+    """Ends the `return-hold` of a gang that has its pods, but could not start on its emptied nodes.
 
     The end is final, because other jobs then take the nodes, and the gang must not wait for those.
     """
@@ -49,7 +49,7 @@ class UnusableReturnHolds:
     def release(
         self, session: Session, shares: QueueShares, waiting: Mapping[str, Waiting]
     ) -> None:
-        """End the holds that have been unusable for too long. The next cycle frees their nodes."""
+        """End each `return-hold` that was unusable for too long. The next cycle frees its nodes."""
         before, self._since_s, evicted = self._since_s, {}, session.history.evicted
         for key in evicted.return_holds:
             job = session.jobs.get(key)
@@ -62,7 +62,7 @@ class UnusableReturnHolds:
 
 
 def _may_return(session: Session, shares: QueueShares, job: Job, waiting: Waiting | None) -> bool:
-    # `ABSENT_S_MAX` limits the wait for its pods.
+    # The gang runs, or its pods have yet to be created, which `ABSENT_S_MAX` limits.
     if job.running or len(job.tasks) + job.succeeded < job.minimum:
         return True
     if any(session.row_of(task) is not None for task in job.tasks):
@@ -77,7 +77,7 @@ def _may_return(session: Session, shares: QueueShares, job: Job, waiting: Waitin
     in_the_way = _removable(session, busy_rows)
     if _fits_without(session, job, in_the_way):
         return True
-    # The peak is still on, and its end may free a substitute for a node that the gang has lost.
+    # A later scale-in of services may free a substitute for a node that the gang has lost.
     in_the_way += [item.uid for item in session.departures]
     for other in session.jobs.values():
         in_the_way += [task.pod.uid for task in other.tasks if task.count and is_service(task.pod)]
@@ -94,7 +94,7 @@ def _queue_refuses(shares: QueueShares, job: Job) -> bool:
 
 
 def _removable(session: Session, rows: set[int]) -> list[str]:
-    """Return the uids of all that occupies these rows, except for the pods that belong to a node."""
+    """Return the uids of all that occupies these nodes, except DaemonSet pods and static pods."""
     fixed = set()
     for row in rows:
         for pod in session.input.node_pods.get(session.ledger.names[row], ()):
@@ -134,7 +134,7 @@ def _free_and_busy(
 def nominate_previous_nodes(session: Session, waiting: dict[str, Waiting]) -> dict[str, str]:
     """Return the previous node of each pod that waits for it, by uid.
 
-    If a new node would not start a gang either, its reason in `waiting` becomes `return-hold`.
+    If even a new node would not start a gang, its reason in `waiting` becomes its `return-hold`.
     """
     nominations: dict[str, str] = {}
     for key, why in waiting.items():
@@ -166,7 +166,7 @@ def _previous_nodes(session: Session, job: Job, waiting: dict[str, Waiting]) -> 
 def absent_jobs(
     homes: Mapping[str, Home], jobs: Mapping[str, Job], config: GangConfig
 ) -> Iterator[tuple[str, Waiting]]:
-    """Yield why each evicted job waits that has no pods."""
+    """Yield the key of each evicted job that has no pods, and why the job waits."""
     absent = {key: home for key, home in homes.items() if not (key in jobs and jobs[key].tasks)}
     others = jobs.values() if absent else ()
     used = {task.pod.node_name for job in others for task in job.running if task.count}

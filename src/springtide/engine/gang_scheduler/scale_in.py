@@ -1,4 +1,4 @@
-"""Orders the replicas of ReplicaSets so that a scale-in frees whole nodes.
+"""Chooses pod deletion costs, so that the scale-in of a ReplicaSet frees whole nodes.
 
 The nodes that waiting gangs need go first. The other nodes are ordered even if no pod waits,
 because a job in Kueue's queue has no pods.
@@ -24,7 +24,7 @@ _TIES: Final = 13
 def deletion_costs(
     jobs: Iterable[Job], wanted: Mapping[str, set[str]], return_holds: Container[str]
 ) -> dict[str, int]:
-    """Return the costs by uid. `wanted` has the nodes that each waiting gang needs, by its key."""
+    """Return pod deletion costs by uid. `wanted` has the nodes that each waiting gang needs."""
     replicas: dict[str, list[Pod]] = defaultdict(list)
     pinned = set()
     for job in jobs:
@@ -68,8 +68,8 @@ def _tiers(
         count = sum(len(replicas.get(node, ())) for node in wanted[key])
         return key not in return_holds, count / max(len(wanted[key]), 1), count
 
-    # 1. Held homes, whose free nodes idle meanwhile. Then the gang with the fewest replicas in its
-    #    way per node.
+    # 1. The nodes of gangs in `return-hold`, whose free nodes idle meanwhile. Then those of the
+    # gang with the fewest replicas in its way per node.
     for tier, key in enumerate(sorted(wanted, key=order)[:GANGS_MAX]):
         yield tier, wanted[key]
     # 2. Nodes that the scale-in of one service frees, and then those that several must leave.

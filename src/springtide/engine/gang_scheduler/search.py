@@ -1,4 +1,4 @@
-"""Lets the planners' search for gangs, `engine.gang_planning`, work on a session."""
+"""Adapts a session to `engine.gang_planning`, which tries other orders and domains for a gang."""
 
 from collections import Counter
 from collections.abc import Callable, Sequence
@@ -58,7 +58,7 @@ def to_gang(job: Job) -> Gang:
 
 
 class SessionTarget:
-    """A `DomainTarget` for the pending pods of one job."""
+    """Lets the gang search place one job's pending pods in a session, as a `DomainTarget`."""
 
     has_cross_node_effects = True
 

@@ -71,7 +71,7 @@ PolicyFactory = Callable[[Job, GangConfig], GangPolicy]
 
 
 class Departure(NamedTuple):
-    """A pod that is terminating, or whose claims are. It should have left its node by `deadline_s`."""
+    """A terminating pod, or a gone one with ResourceClaims. Its room is due at `deadline_s`."""
 
     uid: str
     node: str
@@ -80,7 +80,7 @@ class Departure(NamedTuple):
 
 
 class _Preferences:
-    """Holds no session, so that a session is freed when its cycle ends, without the collector."""
+    """Caches each job's previous nodes. It has no link to the session, so the two form no cycle."""
 
     def __init__(self, history: History, rows: Mapping[str, int], config: GangConfig) -> None:
         self._find = partial(history.preference, rows=rows, config=config)
@@ -153,17 +153,17 @@ class Session:
         return self._preferences.of(job)
 
     def row_of(self, task: Task) -> int | None:
-        """Return the row on which a task runs or is assigned."""
+        """Return the node on which a pod runs or is assigned, or None."""
         holding = self.ledger.holdings.get(task.pod.uid)
         return None if holding is None else holding.row
 
     def free_chips(self, row: int) -> int:
-        """Return the mask of a row's available, unused chips."""
+        """Return the bit mask of a node's available, unused NPU chips."""
         node = self.npu[row]
         return 0 if node is None else free_mask(node, self._grants[row].values())
 
     def evaluate(self, job: Job, task: Task) -> Candidates:
-        """Return the live filter results and scores of a task."""
+        """Return a pod's filter results and scores, which follow later changes to the session."""
         # A placement evaluates the same task several times in a row.
         last = self._evaluated
         if last is None or last[0] is not job or last[1] is not task:
@@ -172,7 +172,7 @@ class Session:
         return last[2]
 
     def scores(self, job: Job, task: Task) -> Float64:
-        """Return a task's scores by row, minus infinity where it does not fit."""
+        """Return a pod's score on each node, and minus infinity where the pod does not fit."""
         scores = self.evaluate(job, task).scores()
         if self._outside is not None:
             scores[self._outside] = NO_FIT
@@ -190,7 +190,7 @@ class Session:
             self._outside = None
 
     def candidates(self, job: Job, task: Task) -> Rows:
-        """Return the rows that fit a task, ordered by node name."""
+        """Return the nodes that a pod fits, ordered by name."""
         rows: Rows = self.by_name[self.scores(job, task)[self.by_name] > NO_FIT]
         return rows
 
@@ -200,11 +200,11 @@ class Session:
         return row is not None and self.evaluate(job, task).fits(row)
 
     def rejection(self, job: Job, task: Task, row: int) -> str:
-        """Return why a task does not fit a row, or '' if it does."""
+        """Return why a pod does not fit a node, or '' if it fits."""
         return self.evaluate(job, task).rejection(row)
 
     def has_image(self, task: Task) -> Bool:
-        """Return which rows have the largest of the task's images."""
+        """Return which nodes have the largest of a pod's images."""
         return has_largest_image(task.pod.preferences.images, self.ledger)
 
     def account(self, resource: str) -> ResourceAccount:
@@ -249,7 +249,7 @@ class Session:
 
     @cached_property
     def contention(self) -> RowContention:
-        """Return the rows that pending and scaled-in ranks want back."""
+        """Return the ranking of nodes by how much pending and scaled-in ranks want them back."""
         absent_s: dict[int, float] = {}
         for node, started_s in self.history.cache.absent(self.jobs.values()):
             if (row := self.ledger.rows.get(node)) is not None:
@@ -272,7 +272,7 @@ class Session:
         return list(homes.values())
 
     def allocate(self, job: Job, task: Task, row: int, *, block: int = -1) -> Assignment | None:
-        """Assign a task to a row and choose its devices. Return None if it does not fit."""
+        """Assign a pod to a node and choose its devices. Return None if the pod does not fit."""
         if self._outside is not None and self._outside[row]:
             return None
         candidates = self.evaluate(job, task)
@@ -313,7 +313,6 @@ class Session:
         return frozenset(nominations[pod.uid] for pod in pods if pod.scheduled_reason == reason)
 
     def occupy(self, holding: Holding, grant: ChipGrant | None = None) -> None:
-        """Occupy capacity without checks."""
         self._overlay.hold(holding)
         self._take(holding, grant)
         self._undo.append(partial(self._free, holding))
@@ -323,7 +322,7 @@ class Session:
         self._undo.append(undo)
 
     def occupy_unlisted(self) -> None:
-        """Occupy the room that the ledger lacks: that of the input's gone and assumed pods."""
+        """Occupy what the ledger misses: gone pods' ResourceClaims, and pods being bound."""
         self._occupy_gone_pods()
         for item in self.input.assumed:
             row = self.ledger.rows.get(item.node)

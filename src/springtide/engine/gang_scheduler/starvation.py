@@ -1,4 +1,4 @@
-"""Stops later jobs from overtaking one that has lacked capacity for `starvation-timeout`.
+"""Stops later jobs from overtaking a job that has lacked capacity for `starvation-timeout`.
 
 A starved job claims the emptiest nodes on which it would fit once their jobs have ended, and its
 request within its queue's limit. Claimed nodes only get emptier, so the choice is stable.
@@ -43,9 +43,9 @@ _CHECKS_PER_CYCLE_MAX: Final = 8
 
 
 class StarvedJob(msgspec.Struct, frozen=True):
-    """A job and the nodes that it claims. If it `is_entitled`, it fits its queue's fair share.
+    """A starved job, the `nodes` that it claims, and the node of each of its pods (`places`).
 
-    `places` has the node of each pod, by uid.
+    The job `is_entitled` if it fits its queue's fair share.
     """
 
     job: Job
@@ -59,7 +59,7 @@ class StarvedJob(msgspec.Struct, frozen=True):
 
 
 class Starvation:
-    """`jobs` are the starved jobs that have a claim, by key, in the order of their precedence."""
+    """Tracks the starved `jobs` that have a claim, by key, in the order of their precedence."""
 
     def __init__(self) -> None:
         self.jobs: dict[str, StarvedJob] = {}
@@ -106,10 +106,11 @@ class Starvation:
     def against(
         self, session: Session, shares: QueueShares, job: Job
     ) -> tuple[list[StarvedJob], list[StarvedJob]]:
-        """Return the starved jobs whose nodes a job must avoid, and those that it avoids if it can."""
+        """Return the starved jobs whose nodes a job must avoid, and those it avoids if it can."""
         binding: list[StarvedJob] = []
         advisory: list[StarvedJob] = []
-        # A running gang must still get its replacements, and a leader its workers, or it never ends.
+        # A running gang must get its replacements, and a launcher its workers, or the job never
+        # ends.
         is_exempt = job.running and (job.minimum > 1 or unused_minimum(job))
         for key, starved in () if is_exempt else self.jobs.items():
             if key == job.key:
@@ -153,7 +154,7 @@ class Starvation:
                 self.jobs[job.key] = starved
 
     def _starved(self, session: Session, blocked: Sequence[Job]) -> Iterator[Job]:
-        """Return the first starved job of each kind: by rank in a queue, by waiting time across."""
+        """Return the first starved job of each kind. Between queues, the longer wait goes first."""
         starved = []
         for job in blocked:
             timeout_s, since_s = _timeout_s(session, job), self._blocked_s[job.key]
@@ -170,7 +171,7 @@ class Starvation:
 
 @contextmanager
 def behind(shares: QueueShares, job: Job, ahead: Sequence[StarvedJob]) -> Iterator[Job]:
-    """Yield the job barred from the starved jobs' nodes, and from their part of the queue's limit."""
+    """Yield the job barred from the starved jobs' nodes, and from their part of queue limits."""
     for starved in ahead:
         shares.promise(starved.job)
     yield barred(job, ahead)
@@ -179,12 +180,12 @@ def behind(shares: QueueShares, job: Job, ahead: Sequence[StarvedJob]) -> Iterat
 
 
 def barred(job: Job, ahead: Iterable[StarvedJob]) -> Job:
-    """Return the job without the use of the nodes that these starved jobs claim."""
+    """Return the job barred from the nodes that these starved jobs claim."""
     return job.behind([starved.claim for starved in ahead])
 
 
 def _without_home(session: Session, starved: StarvedJob, job: Job) -> StarvedJob:
-    """Return a claim as it applies to a job: no claim bars an evicted gang from its own nodes."""
+    """Return a starved job's claim as it applies to `job`: an evicted gang may use its own home."""
     home = session.history.evicted.homes.get(job.key) if job.minimum > 1 else None
     return (
         replace(starved, nodes=starved.nodes.difference(home.nodes.values())) if home else starved
@@ -208,7 +209,7 @@ def _binds(shares: QueueShares, starved: StarvedJob, job: Job) -> bool:
 
 
 def _is_ahead(session: Session, starved: StarvedJob, job: Job) -> bool:
-    """Return whether a job has to wait its turn: a queue drains one job's nodes at a time."""
+    """Return whether `job` must wait to claim nodes: a queue drains one job's nodes at a time."""
     if starved.job.queue != job.queue:
         return False
     kind, rows = session.evaluate(job, job.pending[-1]), session.ledger.rows
@@ -220,7 +221,7 @@ def _is_ahead(session: Session, starved: StarvedJob, job: Job) -> bool:
 def _choose(
     session: Session, shares: QueueShares, job: Job, ahead: Sequence[StarvedJob], reason: WaitReason
 ) -> StarvedJob | None:
-    """Return what a job must claim, or None if it would not fit even after the other jobs."""
+    """Return a starved job's claim, or None if the job would not fit even after the others end."""
     job = barred(replace(job, pending=job.pending[:1]) if job.minimum == 1 else job, ahead)
     free = free_by_row(session, share_resource(job), is_accelerator=bool(job.resource)).tolist()
     ending: dict[int, list[Task]] = defaultdict(list)
@@ -253,7 +254,7 @@ def _choose(
 
 
 def _may_end(other: Job, starved: Job) -> bool:
-    """Return whether a job is worth waiting for. A service runs until it is preempted."""
+    """Return whether a starved job can expect `other` to end. A service ends only if preempted."""
     if other.queue == starved.queue and other.priority != starved.priority:
         return other.priority < starved.priority
     return not runs_service(other)

@@ -1,4 +1,4 @@
-"""Takes turns between teams: the one that is furthest above its share loses first, and starts last.
+"""Orders jobs by team: the team furthest above its share loses pods first, and starts jobs last.
 
 A team is a ClusterQueue of Kueue or, for other jobs, their queue. Only pods that hold capacity
 count. Kueue's own usage would not do, because a job that is evicted here stays admitted there.
@@ -21,7 +21,7 @@ _WITHIN_QUOTA: Final = False, 0, 0.0
 
 
 class Line(NamedTuple):
-    """Victims of one team, which are taken in their own order."""
+    """The key of a list of one team's victims, which are taken from that list in order."""
 
     team: Team
     is_admitted: bool
@@ -29,8 +29,6 @@ class Line(NamedTuple):
 
 
 class TeamUsage:
-    """What the teams use of their shares."""
-
     def __init__(self, session: Session, shares: QueueShares) -> None:
         self._session = session
         self._shares = shares
@@ -56,9 +54,9 @@ class TeamUsage:
                 self._used[share.name] += sign * amount
 
     def excess(self, team: Team, more: float = 0) -> list[tuple[bool, int, float]]:
-        """Return a key that is greater for the team that should lose first.
+        """Return a sort key that is greater for the team that should lose pods first.
 
-        As in Kueue's fair sharing, that is what it borrows by its weight, outermost cohort first.
+        As in Kueue's fair sharing, it is what the team borrows per weight, outermost cohort first.
         """
         levels = []
         for share in team:
@@ -75,7 +73,7 @@ class TeamUsage:
         return levels
 
     def line(self, victim: Victim, *, by_queue: bool) -> Line | None:
-        """Return a victim's line. Outside Kueue, there is one only `by_queue`."""
+        """Return a running victim's line. A job outside Kueue has a line only with `by_queue`."""
         if not victim.cost.is_running:
             return None
         admitted = admission_of(self._session, victim.tasks or victim.job.tasks)
@@ -101,7 +99,7 @@ class TeamUsage:
 
 
 class Turns:
-    """The lines of some victims, which are in the order of their cost."""
+    """Sorts victims into one line for each team, and lets the lines take turns."""
 
     def __init__(self, usage: TeamUsage, victims: Iterable[Victim], *, by_queue: bool) -> None:
         self._usage = usage
@@ -119,9 +117,9 @@ class Turns:
         preferred: Sequence[Victim],
         select: Callable[[Iterable[Victim], Iterable[Victim]], Iterator[Victim]],
     ) -> Iterator[Victim]:
-        """Fill the places of the teams' victims by turns. Kueue's jobs swap only with each other.
+        """Yield the victims so that their teams take turns. Kueue's jobs swap only with each other.
 
-        `select` has made `victims` from the `preferred` ones and all, and does so for each line.
+        `select` made `victims` from the `preferred` ones and all others, and does so for each line.
         """
         usage = self._usage.copy()
         rests = {
@@ -157,7 +155,7 @@ def losses(usage: TeamUsage, victims: Iterable[Victim], *, by_queue: bool) -> Co
 
 
 def team_usage(session: Session, shares: QueueShares, waiting: Iterable[Job]) -> TeamUsage | None:
-    """Return the usage, unless these jobs have no teams to choose from."""
+    """Return the teams' usage, or None if the `waiting` jobs have no teams to choose between."""
     has_queues = len({job.queue for job in session.jobs.values()}) > 1
     if session.input.kueue.admitted or (has_queues and any(map(runs_service, waiting))):
         return TeamUsage(session, shares)
@@ -173,7 +171,7 @@ class _Admitted(NamedTuple):
 
 
 def neediest_first(session: Session, shares: QueueShares, jobs: Sequence[Job]) -> Sequence[Job]:
-    """Reorder Kueue's jobs of one queue and pod priority: by their team's excess, then by priority."""
+    """Reorder Kueue's jobs of one queue and pod priority: by team usage, then Workload priority."""
     groups: dict[tuple[str, int], dict[Team, list[_Admitted]]] = defaultdict(dict)
     for position, job in enumerate(jobs if session.input.kueue.admitted else ()):
         if (admitted := admission_of(session, job.pending)) and admitted.team:

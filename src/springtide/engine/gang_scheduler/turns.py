@@ -1,4 +1,4 @@
-"""Keeps an evicted gang's turn while its Job has no pods.
+"""Keeps an evicted gang's place in its queue, its *turn*, while its Job has no pods.
 
 A Job may wait for its old pods to end, or back off for up to ten minutes after failures of its own.
 If the gang would fit now, the later jobs of its queue stay off the nodes that it would get.
@@ -19,7 +19,7 @@ from springtide.model.workload_record import Home
 
 
 def keep_turns(session: Session, shares: QueueShares) -> list[Home]:
-    """Renew the `places` of the evicted gangs, and return the homes of those that have some."""
+    """Work out which nodes each evicted gang would get, and return the homes of those that fit."""
     homes = sorted(session.history.evicted.homes.values(), key=lambda home: home.sort_key)
     if not homes:
         return []
@@ -36,7 +36,7 @@ def keep_turns(session: Session, shares: QueueShares) -> list[Home]:
 
 
 def behind_turns(job: Job, homes: Sequence[Home], history: History) -> Job:
-    """Return a job without the use of the places of the gangs that are ahead of it."""
+    """Return the job barred from the nodes of the evicted gangs that are ahead in its queue."""
     # A running gang must still get its replacements.
     if not job.resource or (job.running and job.minimum > 1):
         return job

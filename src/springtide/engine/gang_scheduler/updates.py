@@ -28,7 +28,7 @@ type _Plans = Mapping[str, Sequence[Assignment]]
 
 
 class _Revision(NamedTuple):
-    """The live pods of one ReplicaSet. Those that are `waiting` for room are the oldest first."""
+    """The live pods of one ReplicaSet. The pods `waiting` for room are listed oldest first."""
 
     hash: str
     placed: list[Pod]
@@ -40,9 +40,9 @@ class _Revision(NamedTuple):
 
 
 class Updates:
-    """`surplus` has the surplus pods by job. The `undecided` uids must not evict in this cycle.
+    """Finds the `surplus` pods of rolling updates by job, and the `undecided` pods by uid.
 
-    A pod is undecided while its Deployment is not known, for `reservation-timeout` at most.
+    An undecided pod evicts nothing while its Deployment is unknown, up to `reservation-timeout`.
     """
 
     def __init__(self) -> None:
@@ -54,7 +54,7 @@ class Updates:
     def set_aside_surplus(
         self, jobs: dict[str, Job], gang_input: GangInput, reserved: _Plans, clock: CycleClock
     ) -> None:
-        """Take the surplus pods out of the jobs' pending pods. `reserved` has preemptors' places."""
+        """Take surplus pods out of the jobs' pending pods. `reserved` has the reservations."""
         before, self._unknown_since_s = self._unknown_since_s, {}
         self.surplus, self.undecided, self._surging = {}, set(), set()
         assumed = {item.task.pod.uid for item in gang_input.assumed}
@@ -147,10 +147,10 @@ def _revisions(jobs: Sequence[Job], promised: Container[str]) -> list[_Revision]
 
 
 def _surplus_pods(revisions: Sequence[_Revision], bounds: UpdateBounds) -> Iterator[Pod]:
-    """Yield the waiting pods that are not needed. An earlier revision has served, so it goes first.
+    """Yield the waiting pods that an update does not need. Older revisions get room first.
 
-    The pods of a broken revision can fill the count. So an earlier revision also gets room for as
-    many pods as must be available, less the ready pods of the later ones.
+    An older revision is known to work, and the pods of a broken one can fill the count. So an older
+    revision also gets room for the pods that must be available, less the ready pods of newer ones.
     """
     # The age of its pods is only a hint: those of an old revision may all have been replaced.
     revisions = sorted(revisions, key=lambda item: (item.hash == bounds.revision, item.created))

@@ -1,4 +1,4 @@
-"""Which pods may be evicted together, and in which order they are considered.
+"""Decides which pods are evicted together, and in which order such victims are considered.
 
 A gang is evicted whole, except for the pods or blocks that it runs beyond its minimum.
 A PodGroup's `disruptionMode` can rule that exception out.
@@ -26,7 +26,7 @@ Tier = tuple[bool, int, bool, bool]
 
 
 class EvictionCost(NamedTuple):
-    """Compared field by field. A placement that is not bound yet is the cheapest to take back.
+    """What evicting a victim costs, compared field by field. An unbound placement is the cheapest.
 
     The `priority` of a job that Kueue has admitted is that of its Workload.
     A victim whose job may never run again `is_fatal`, and so is the last of its priority.
@@ -45,9 +45,9 @@ class EvictionCost(NamedTuple):
 
 
 class Victim(msgspec.Struct, frozen=True, kw_only=True, eq=False):
-    """Pods that can only be evicted together, with their tasks by row.
+    """Pods that can only be evicted together. `rows` has the same pods by node.
 
-    A victim without tasks stands for the placeholders of its job's `minResources`.
+    A victim without pods stands for the room kept for its job's `minResources` or lost ranks.
     """
 
     job: Job
@@ -107,12 +107,12 @@ def order_victims(
 
 
 def tasks_of(victims: Iterable[Victim]) -> dict[str, tuple[Job, Task]]:
-    """Return the tasks by uid. A gang overlaps with its own surplus pods."""
+    """Return the victims' pods by uid, each once: a gang overlaps with its own spare pods."""
     return {task.pod.uid: (victim.job, task) for victim in victims for task in victim.tasks}
 
 
 def admission_of(session: Session, tasks: Sequence[Task]) -> AdmittedPod | None:
-    """Return how Kueue has admitted pods, by the last one: helper pods come first."""
+    """Return Kueue's admission of these pods, read from the last, since helper pods come first."""
     return session.input.kueue.admitted.get(tasks[-1].pod.uid) if tasks else None
 
 
@@ -128,7 +128,7 @@ def _bundle_cost(bundle: Sequence[Victim]) -> tuple[int, ...]:
 
 
 def _eviction_sets(session: Session, job: Job) -> Iterator[tuple[Sequence[Task], bool]]:
-    """Yield sets of tasks, and whether evicting one stops the job."""
+    """Yield each set of a job's pods that can be evicted, and whether that stops the job."""
     placed = [task for task in job.tasks if session.row_of(task) is not None]
     # A gang below its minimum can give up the places of its new pods, and keep the others.
     if 0 < len(job.running) < min(job.minimum, len(placed)):
@@ -155,7 +155,7 @@ def _eviction_sets(session: Session, job: Job) -> Iterator[tuple[Sequence[Task],
 
 
 def _placeholders(session: Session, job: Job, excluded: Container[str]) -> Iterator[Victim]:
-    """Yield what is kept for a job. Its pods may be within the quota although the rest is not."""
+    """Yield the room kept for a job's `minResources`. Its pods alone may be within the quota."""
     if any(task.pod.uid in excluded or is_protected(job, task) for task in job.tasks):
         return
     if rows := dict.fromkeys([holding.row for holding in kept(session, job)], ()):
@@ -172,7 +172,7 @@ def _placeholders(session: Session, job: Job, excluded: Container[str]) -> Itera
 
 
 def _room_of_lost_ranks(session: Session, job: Job) -> Iterator[Victim]:
-    """Yield that room as a placement that is not bound yet: taking it loses no work."""
+    """Yield the room kept for lost ranks as an unbound victim: taking that room loses no work."""
     if rows := dict.fromkeys([holding.row for holding in kept(session, job)], ()):
         cost = EvictionCost(
             is_running=False, priority=job.priority, is_fatal=False, stops_job=True, work=0
@@ -188,7 +188,7 @@ def _block_size(session: Session, job: Job) -> int:
 
 
 def is_protected(job: Job, task: Task) -> bool:
-    """Return whether a pod is never a victim."""
+    """Return whether a pod is never a victim: a system pod, or one marked as not preemptable."""
     pod = task.pod
     marks = (pod.annotations, pod.labels, job.annotations, job.labels)
     return (
