@@ -1,7 +1,8 @@
-"""Finds and undoes what was prepared for pods whose bind has failed, or whose leader has ended.
+"""Frees the ResourceClaims and PersistentVolumeClaims of pods whose bind failed or was abandoned.
 
-If a gang no longer fits, its devices are freed at once, and its selected nodes after `bind-timeout`.
-An implicit claim is always deleted, as by kube-scheduler, because its requests depend on the node.
+If a gang no longer fits, its devices are freed at once, and its selected nodes after
+`bind-timeout`. An implicit ResourceClaim is always deleted, as by kube-scheduler: its requests
+depend on the node.
 """
 
 from collections.abc import Container, Iterable, Iterator
@@ -22,11 +23,11 @@ from springtide.model.pod import Pod
 from springtide.model.storage import VolumeClaim
 
 DELETION_S_MAX: Final = 5.0
-"""For so long, no cycle runs while an implicit claim is being deleted."""
+"""The longest that cycles wait for the deletion of an implicit ResourceClaim."""
 
 
 class AbandonedClaims:
-    """`binding` has the uids of the planned pods, and `writing` those whose claims are being written."""
+    """Frees what failed binds left, except for pods that are in `binding` or `writing`, by uid."""
 
     def __init__(self, context: GangContext, binding: Container[str], writing: set[str]) -> None:
         self._writing = writing
@@ -38,7 +39,7 @@ class AbandonedClaims:
 
     @property
     def delays_cycle(self) -> bool:
-        """Return whether to wait for a deletion. A pod would evict for the devices of its own claim."""
+        """Return whether a deletion is under way. A pod would evict for its own ResourceClaim."""
         now_s = self._context.clock.monotonic_s()
         return any(now_s < found_s + DELETION_S_MAX for found_s in self._found_s.values())
 
@@ -50,7 +51,7 @@ class AbandonedClaims:
         )
 
     def find_implicit(self) -> list[Pod]:
-        """Return the pods that have an implicit claim, although they are not being bound."""
+        """Return the pending pods that have an implicit ResourceClaim, but are not being bound."""
         cache, now_s = self._context.informers.cache, self._context.clock.monotonic_s()
         claims, before, self._found_s = cache.objects.device_objects.claims, self._found_s, {}
         if not claims:
@@ -65,7 +66,7 @@ class AbandonedClaims:
         return pods
 
     def find(self, waiting: Iterable[Pod]) -> list[Pod]:
-        """Return the pods that hold devices, or whose provisioning has outlasted the timeout."""
+        """Return the waiting pods that hold devices, or whose volume outlasts `bind-timeout`."""
         objects, now_s = self._context.informers.cache.objects, self._context.clock.monotonic_s()
         before, self._selected_s = self._selected_s, {}
         pods = []
@@ -80,7 +81,7 @@ class AbandonedClaims:
         return pods
 
     def find_unreserved(self, job: Job) -> Iterator[str]:
-        """Yield the claims of a job without room that nobody uses, but that tie it to some nodes.
+        """Yield a waiting job's allocated ResourceClaims that no pod uses, but that limit nodes.
 
         kube-scheduler deallocates them in its PostFilter, so that a lost node blocks no pod.
         """
@@ -97,14 +98,14 @@ class AbandonedClaims:
                     yield key
 
     async def deallocate(self, key: str) -> None:
-        """Free the devices of a claim, unless it has been reserved since."""
+        """Free the devices of a ResourceClaim, unless a pod has reserved it since."""
         try:
             await self._writer.deallocate_claim(key)
         except PreBindError as error:
             self._context.report_error("release", error)
 
     async def release(self, pod: Pod) -> None:
-        """Release a pod's claims, unless it has been planned or bound since."""
+        """Free a pod's devices and overdue volumes, unless the pod was planned or bound since."""
         if pod.uid in self._binding or pod.uid in self._writing:
             return
         self._writing.add(pod.uid)

@@ -1,6 +1,6 @@
 """Finds out whether an evicted workload that has no pods still wants them.
 
-Without an answer, as for a kind that may not be read, its home is kept until `ABSENT_S_MAX`.
+Without an answer, as for a kind that may not be read, the workload is expected for `ABSENT_S_MAX`.
 """
 
 from collections.abc import Awaitable, Callable, Collection, Iterator
@@ -28,7 +28,7 @@ _READS_MAX: Final = 16
 
 
 class AbsentWorkloads:
-    """Neither method may be called during a cycle."""
+    """Reads such workloads, and forgets those that have ended. Do not call it during a cycle."""
 
     def __init__(
         self, context: GangContext, history: History, on_ended: Callable[[], None]
@@ -45,7 +45,7 @@ class AbsentWorkloads:
             self._history.evicted.release(self._ended.pop())
 
     def reads(self, absent: Collection[str]) -> Iterator[tuple[str, Callable[[], Awaitable[None]]]]:
-        """Yield the owners that are due, with their reads. `absent` has keys of jobs."""
+        """Yield each owner that is due, with a function that reads it. `absent` has job keys."""
         now_s, records = self._context.clock.monotonic_s(), self._history.cache.records
         if not absent or now_s < self._due_s:
             return

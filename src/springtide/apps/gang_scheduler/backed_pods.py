@@ -1,6 +1,6 @@
-"""Keeps backed pods off the nodes on which `gang run` could not start them.
+"""Keeps pods whose extended resources come from DRA off the nodes where they could not start.
 
-That is known before a cycle, so that no job evicts for pods that cannot be bound.
+Those nodes are known before a cycle, so that no job evicts for pods that cannot be bound.
 """
 
 from collections.abc import Iterator
@@ -33,7 +33,7 @@ class BackedPods:
         return self._due_s if self._problem and is_ahead else inf
 
     async def check_permissions(self) -> None:
-        """Ask the API server whether claims may be created and deleted, if a pod needs that."""
+        """Ask the API server whether ResourceClaims may be created and deleted, if needed."""
         context, cache = self._context, self._context.informers.cache
         backing = classes_by_resource(cache.objects.device_objects.classes.values())
         if not backing or context.clock.monotonic_s() < self._due_s:
@@ -59,9 +59,9 @@ class BackedPods:
             )
 
     def exclusions(self, job: Job) -> Iterator[tuple[frozenset[str], str]]:
-        """Yield the entries of `Job.excluded`."""
+        """Yield the nodes that a job must not use, each set with its reason, for `Job.excluded`."""
         cache = self._context.informers.cache
-        # The kubelet would look for the claim that the status names, even beside a device plugin.
+        # The kubelet would look for the ResourceClaim in the status, even beside a device plugin.
         is_announced = any(EXTENDED_CLAIM in dict(task.pod.made_claims) for task in job.pending)
         if not (self._problem or is_announced):
             return

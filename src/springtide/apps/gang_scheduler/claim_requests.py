@@ -1,7 +1,7 @@
-"""Runs the API requests for many claims at once, and repeats those that fail in passing.
+"""Runs the API requests that precede a bind concurrently, and retries transient failures.
 
-A step is all that is done for one claim or volume. It reads before it writes, so it can be repeated
-even if a write whose response was lost has taken effect.
+A step is all that is done for one ResourceClaim or volume. A step reads before it writes, so it can
+be repeated even if a write whose response was lost has taken effect.
 """
 
 import asyncio
@@ -30,7 +30,7 @@ WAIT_FIRST_S: Final = 0.25
 WAIT_S_MAX: Final = 8.0
 RETRY_AFTER_S_MAX: Final = 120.0
 UNDO_S_MAX: Final = 60.0
-"""How long a roll-back may hold a gang's nodes. `AbandonedClaims` finds what is left then."""
+"""How long a roll-back may block a gang's nodes. `AbandonedClaims` finds what is left then."""
 # After `NotServedError`, the next request uses the API version that an upgraded server has.
 _TRANSIENT: Final = (ThrottledError, ApiServerError, ClusterUnreachableError, NotServedError)
 
@@ -95,7 +95,7 @@ class ClaimRequests:
 
 async def _back_off(tries: int, error: Exception) -> None:
     delay_s = backoff_delay(tries, WAIT_FIRST_S, WAIT_S_MAX)
-    # The transport has given up on this `Retry-After`, which holds all the same.
+    # The transport has given up on this `Retry-After`, but the delay still applies.
     if isinstance(error, ThrottledError | ApiServerError) and error.retry_after_s is not None:
         delay_s = max(delay_s, min(error.retry_after_s, RETRY_AFTER_S_MAX))
     await asyncio.sleep(delay_s)

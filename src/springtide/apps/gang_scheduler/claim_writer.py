@@ -1,7 +1,7 @@
-"""The API writes that bind volumes and allocate resource claims, and those that undo them.
+"""The API writes that bind volumes and allocate ResourceClaims, and those that undo them.
 
 Each update has the version of the last read or write as a precondition. Each can be repeated, so a
-new leader continues wherever the last one stopped. It deletes the implicit claims instead, and begins anew.
+new leader continues where the last one stopped. Only implicit ResourceClaims are created anew.
 """
 
 import uuid
@@ -44,7 +44,7 @@ class PreBindError(SpringtideError):
 
 
 class ClaimWriter:
-    """Methods raise `ClusterError`, or `PreBindError` if an object no longer suits the plan."""
+    """Makes those writes. Raises `ClusterError`, or `PreBindError` if the plan is out of date."""
 
     def __init__(self, context: GangContext) -> None:
         self._context = context
@@ -65,7 +65,7 @@ class ClaimWriter:
         return True
 
     async def reserve_volume(self, name: str, claim: VolumeClaim) -> None:
-        """Point an existing volume at a claim."""
+        """Set the `claimRef` of an existing PersistentVolume to a PersistentVolumeClaim."""
 
         def change(volume: Json) -> Json | None:
             reference = volume["spec"].get("claimRef") or {}
@@ -85,7 +85,7 @@ class ClaimWriter:
             await self._update(VOLUMES, name, change, self._cluster.patch_object)
 
     async def select_node(self, claim: VolumeClaim, node: str | None) -> None:
-        """Start the provisioning of an unbound claim if none has begun, or withdraw it."""
+        """Set the selected node of an unbound PersistentVolumeClaim, or remove it with None."""
 
         def change(stored: Json) -> Json | None:
             is_done = (patches.selected_node(stored) is None) == (node is None)
@@ -106,7 +106,7 @@ class ClaimWriter:
         may_allocate: bool,
         stored: Json | None = None,
     ) -> bool:
-        """Allocate the planned devices unless the claim has them, and reserve it for the pods.
+        """Allocate the planned devices unless the ResourceClaim has them, and reserve it for pods.
 
         Return whether the devices are ready, or else have binding conditions to wait for.
         `stored` saves the first read.
@@ -138,13 +138,13 @@ class ClaimWriter:
             is_ready, _ = patches.binding_state({"status": {**status, **patch}})
             return patch if added else None
 
-        # The finalizer comes first: it makes the claim controller free the devices after the pods.
+        # The finalizer comes first: it makes Kubernetes free the devices once the pods have ended.
         stored = await self._update_finalizers(claim.key, protect, stored)
         await self._update(RESOURCE_CLAIMS, claim.key, reserve, self._cluster.patch_status, stored)
         return is_ready
 
     async def release_claim(self, key: str, uids: Container[str]) -> None:
-        """Remove pods from a claim's consumers, and free its devices if they were the last."""
+        """Remove pods from a ResourceClaim's `reservedFor`, and free its devices if none remain."""
 
         def release(stored: Json) -> Json | None:
             consumers = stored.get("status", {}).get("reservedFor", [])
@@ -159,7 +159,7 @@ class ClaimWriter:
         await self._free(key, release)
 
     async def deallocate_claim(self, key: str) -> None:
-        """Free the devices of a claim, unless it has a consumer."""
+        """Free the devices of a ResourceClaim, unless it has a consumer."""
 
         def deallocate(stored: Json) -> Json | None:
             status = stored.get("status", {})
@@ -172,7 +172,7 @@ class ClaimWriter:
     async def reserve_implicit_claim(
         self, pod: Pod, requests: Iterable[ExactRequest], allocation: ClaimAllocation
     ) -> bool:
-        """Create the claim for a pod's extended resources, and go on as `reserve_claim` does."""
+        """Create the ResourceClaim for a pod's extended resources, and call `reserve_claim`."""
         self._check_leader()
         body = patches.implicit_claim(pod, requests)
         try:
@@ -187,12 +187,12 @@ class ClaimWriter:
         return await self.reserve_claim(claim, allocation, [pod], may_allocate=True, stored=stored)
 
     async def announce_implicit_claim(self, pod: Pod, uses: Iterable[RequestUse]) -> None:
-        """Name the claim in the pod's status. Kubernetes lets nobody remove that again."""
+        """Name the ResourceClaim in the pod's status. Kubernetes lets nobody remove that again."""
         self._check_leader()
         await self._cluster.patch_status(ref_of(pod), patches.implicit_claim_status(pod, uses))
 
     async def delete_implicit_claim(self, pod: Pod) -> None:
-        """Free the devices of a pod's implicit claim and delete it, if it exists."""
+        """Free the devices of a pod's implicit ResourceClaim and delete it, if it exists."""
         await self.release_claim(implicit_claim_key(pod), {pod.uid})
         self._check_leader()
         name = patches.implicit_claim_name(pod)
@@ -206,7 +206,7 @@ class ClaimWriter:
             raise PreBindError("this replica is no longer the leader")
 
     async def _free(self, key: str, change: Callable[[Json], Json | None]) -> None:
-        """Change a claim's status, and remove the finalizer if that leaves no allocation."""
+        """Change a ResourceClaim's status, and remove the finalizer if no allocation is left."""
 
         def unprotect(stored: Json) -> list[str] | None:
             finalizers = stored["metadata"].get("finalizers", [])
@@ -239,7 +239,7 @@ class ClaimWriter:
     async def _update_finalizers(
         self, key: str, change: Callable[[Json], list[str] | None], stored: Json | None = None
     ) -> Json:
-        """Give a claim the finalizers that `change` returns; return the claim as it is then."""
+        """Give a ResourceClaim the finalizers that `change` returns, and return the new object."""
         written: dict[str, object] = {}
 
         async def write(target: ObjectRef, finalizers: list[str]) -> None:

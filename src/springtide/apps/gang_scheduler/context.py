@@ -17,7 +17,7 @@ from springtide.state.informers import ClusterInformers
 
 
 class GangContext(msgspec.Struct, frozen=True, kw_only=True):
-    """`offload` runs a cycle away from the event loop, which must keep renewing the lease."""
+    """The clients and settings. `offload` runs a cycle in a thread, so Lease renewals go on."""
 
     cluster: SchedulerCluster
     informers: ClusterInformers

@@ -46,7 +46,7 @@ from springtide.wire.ascend.keys import FAULT_ANNOTATION
 
 PAUSE_S_MIN: Final = 0.05
 RECHECK_S: Final = 30.0
-"""A cycle follows the last change after this time, for work that is done at most so often."""
+"""One more cycle runs this long after the last change, for work that is rate-limited."""
 RESYNC_S: Final = 120.0
 """A cycle runs at least this often, which keeps the times in the stored records recent."""
 RETRY_S: Final = 2.0
@@ -55,7 +55,7 @@ _OWNER_READS_MAX: Final = 4
 _EVICT: Final = "evict"
 _TELL_OWNER: Final = "owner_event"
 _BETWEEN_CYCLES: Final = frozenset({"config_map", "pre_pull", "restore_evictions", "resume"})
-"""The operations that need no cycle to be tried again."""
+"""The operations that are retried without a new cycle."""
 
 
 class GangController(ABC):
@@ -176,11 +176,10 @@ class GangController(ABC):
             self.start(_EVICT, key, partial(self._evict, self.decisions.jobs, key, victims))
 
     async def finish_evictions(self) -> None:
-        """Wait until no eviction is under way."""
         await self._finish(_EVICT)
 
     async def publish_evictions(self) -> None:
-        """Store the last evictions and tell their owners, before a shutdown."""
+        """Store the last evictions and record their Events, before a shutdown."""
         self._log.close_older(0)
         await self._store.save_log()
         await self._finish(_TELL_OWNER)
@@ -196,13 +195,13 @@ class GangController(ABC):
             self.start("annotate", (pod.uid, key), write)
 
     def record(self, job: Job, reason: str, message: str, *, is_warning: bool = True) -> None:
-        """Log a decision, and record it as an event on the PodGroup or else on a pod."""
+        """Log a decision, and record it as an Event on the PodGroup, or else on a pod."""
         pod = (*job.pending, *job.tasks, *job.terminating, *job.failed)[0].pod
         event = _event(group_or_pod(job, pod), reason, message, is_warning=is_warning)
         self._record_event(job.key, event)
 
     def _tell_owner(self, job: Job, pod: Pod, reason: str, message: str) -> None:
-        """Log a warning, and record it on the workload of an evicted pod, which outlasts the pod."""
+        """Log a warning, and record an Event on an evicted pod's workload, which outlasts it."""
 
         async def tell() -> None:
             async with self._owner_reads:
@@ -220,12 +219,12 @@ class GangController(ABC):
             self.start("event", event, partial(self._recorder.record, event, lambda call: call))
 
     def next_order(self) -> str:
-        """Return a `predicate-time`. The device plugin serves the pod with the lowest first."""
+        """Return the next `predicate-time` value. The device plugin serves the lowest first."""
         self._order_ns = max(self._order_ns + 1, int(self.context.wall_clock.unix_s() * 1e9))
         return str(self._order_ns)
 
     def wake_at(self, at_s: float) -> None:
-        """Ask for a cycle at a monotonic time. An earlier cycle forgets that, so ask again in each."""
+        """Ask for a cycle at a monotonic time. Each cycle resets the timer, so ask in each."""
         self._due_s = min(self._due_s, at_s)
 
     def invalidate(self) -> None:
@@ -353,7 +352,7 @@ class GangController(ABC):
                     self.on_bound(pod, bind)
 
     def _track_spared_pods(self) -> None:
-        """Share the key of the job's eviction, which must not find its pods tracked again."""
+        """Let Jobs count their spared pods again, never while the same job is being evicted."""
         evicted = {uid for uid, _ in self._evictor.evicted}
         for spared in spared_pods(self.decisions.untracked, self.decisions.jobs, evicted):
             self.start(_EVICT, spared.key, partial(self._evictor.track, spared))

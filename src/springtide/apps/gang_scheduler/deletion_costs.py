@@ -75,9 +75,9 @@ def outdated_costs(decisions: Decisions) -> list[tuple[Pod, int | None]]:
 
 
 class CostWriter:
-    """Leaves out the namespaces without the permission, and the pods that admission protects.
+    """Patches pod deletion costs, and skips namespaces and pods for which that is denied.
 
-    Each of the two causes keeps its first message while it lasts, so that it is logged only once.
+    Each of the two denials keeps its first message while it lasts, so that it is logged only once.
     """
 
     def __init__(self, context: GangContext, wake_at: Callable[[float], None]) -> None:
@@ -135,7 +135,7 @@ class CostWriter:
         self._wake_at(-inf)
 
     async def _patch(self, pod: Pod, cost: int | None) -> None:
-        """Read the pod first, so that a cost that a user has just set survives."""
+        """Set a pod's deletion cost. Read the pod first, so that a user's new cost survives."""
         cluster = self._context.cluster
         with suppress(NotFoundError, ConflictError):  # A later cycle sees what has changed.
             stored = await cluster.read(_STORED_POD, pod.name, namespace=pod.namespace)
@@ -162,7 +162,8 @@ class CostWriter:
                 self._wake_at(-inf)
 
     async def _has_permission(self, pod: Pod) -> bool:
-        """Try both verbs without a change. The pod may be gone: authorization comes first."""
+        """Return whether get and patch are allowed, by a request that changes nothing."""
+        # The pod may be gone, because authorization comes first.
         cluster = self._context.cluster
         try:
             with suppress(NotFoundError):

@@ -1,6 +1,6 @@
-"""Watches the Deployments for the bounds of their updates and, if replicas are moved, their HPAs.
+"""Watches Deployments for the limits of their rolling updates and, for moves, their HPAs.
 
-Unlike with the informers, a failure stops no scheduling.
+Unlike a failure of the informers, a failure of these watches does not stop scheduling.
 """
 
 import asyncio
@@ -29,14 +29,14 @@ _NO_BOUNDS: Final = "The pods of an update wait for reservation-timeout before t
 
 
 class _Record(NamedTuple):
-    """A Deployment. It has a `state` only if replicas are moved."""
+    """What is kept of a Deployment. It has a `state` only if replicas are moved."""
 
     bounds: UpdateBounds
     state: DeploymentState | None
 
 
 class DeploymentWatch:
-    """Knows no Deployment until it is started, and none while its watch is interrupted."""
+    """Follows Deployments and HPAs, and reports none while a watch is not up to date."""
 
     def __init__(self, *, moves_replicas: bool) -> None:
         self._moves_replicas = moves_replicas
@@ -54,11 +54,11 @@ class DeploymentWatch:
             group.create_task(cluster.follow(autoscalers, self._on_autoscaler))
 
     def update_bounds(self) -> dict[str, UpdateBounds]:
-        """Return `GangInput.update_bounds`. An outdated count could keep a peak from evicting."""
+        """Return each Deployment's update limits. Stale ones could keep a service from evicting."""
         return dict(self._bounds) if self._status.is_current else {}
 
     def deployments(self) -> dict[str, DeploymentState] | None:
-        """Return `GangInput.deployments`."""
+        """Return the Deployments whose replicas could move, or None while they are not known."""
         if not self._moves_replicas:
             return {}
         if not (self._status.is_current and self._autoscaler_status.is_current):

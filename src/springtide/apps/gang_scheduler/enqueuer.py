@@ -15,14 +15,14 @@ from springtide.model.resources import amounts
 
 
 class Enqueuer:
-    """A PodGroup names no scheduler. Its pods do, and before they exist, its owner does."""
+    """Decides on new PodGroups. They name no scheduler, so their pods or their owner must tell."""
 
     def __init__(self, controller: GangController) -> None:
         self._controller = controller
         self._is_ours: dict[str, bool] = {}
 
     def decide(self) -> Iterator[tuple[PodGroup, str]]:
-        """Yield each new group of this scheduler, and why it is not admitted, or ''."""
+        """Yield each new PodGroup of this scheduler, and why it is not admitted, or ''."""
         controller, cache = self._controller, self._controller.context.informers.cache
         new = {
             group.uid: group

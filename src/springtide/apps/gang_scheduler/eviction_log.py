@@ -1,4 +1,4 @@
-"""Turns the pods that were really evicted into one entry, one event and one count for each job."""
+"""Reports the pods that were really evicted: one log entry, one Event and one count per job."""
 
 from collections.abc import Callable
 from typing import Final
@@ -41,7 +41,7 @@ class _OpenEntry(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class EvictionLog:
-    """The recent evictions of all leaders, once it `is_restored`. It `is_changed` until it is encoded."""
+    """The recent evictions for the status ConfigMap. `restore` adds those of earlier leaders."""
 
     def __init__(self, context: GangContext, tell_owner: TellOwner) -> None:
         self.is_restored = False
@@ -77,7 +77,7 @@ class EvictionLog:
         entry.tasks.append(eviction.task)
 
     def close(self, job_key: str) -> None:
-        """Make known what was noted of a job."""
+        """Finish a job's entries: list them, count them in the metrics, and record their Events."""
         for (_, preemptor), item in self._open.pop(job_key, {}).items():
             entry, pod = _entry(item, preemptor), item.first.task.pod
             self._entries = [entry, *self._entries[: ENTRIES_MAX - 1]]
@@ -86,14 +86,14 @@ class EvictionLog:
             self.is_changed = True
 
     def close_older(self, age_s: float) -> None:
-        """Stop waiting for the pods whose evictions keep failing."""
+        """Finish the entries of this age, without the pods whose evictions keep failing."""
         now_s = self._context.wall_clock.unix_s()
         for key, items in list(self._open.items()):
             if any(now_s - item.at_s >= age_s for item in items.values()):
                 self.close(key)
 
     def encode(self) -> str:
-        """Forget what is beyond the bounds, and return the stored form of the rest."""
+        """Drop old and surplus entries, and return the text to store in the ConfigMap."""
         now_s = self._context.wall_clock.unix_s()
         self._noted_s = {
             uid: at_s for uid, at_s in self._noted_s.items() if now_s - at_s < _NOTED_S

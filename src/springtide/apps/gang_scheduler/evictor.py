@@ -33,7 +33,7 @@ REQUESTS_MAX: Final = 64
 
 
 class Evictor:
-    """`evicted` has the uid of each pod that is evicted, and whether that was by force."""
+    """Sends evictions. `evicted` has the uid of each evicted pod, and whether it was by force."""
 
     def __init__(self, context: GangContext, tell_owner: TellOwner) -> None:
         self.evicted: set[tuple[str, bool]] = set()
@@ -44,9 +44,9 @@ class Evictor:
     async def evict(
         self, job: Job, evictions: Sequence[Eviction], note: Callable[[Eviction], None]
     ) -> None:
-        """Raises `ClusterError`, and can be repeated. `track` undoes what a failure leaves.
+        """Evict pods of one job, or raise `ClusterError`. The call can be repeated.
 
-        `note` gets each eviction that has taken effect, perhaps more than once.
+        `note` gets each eviction that took effect, at least once. `track` undoes a failed attempt.
         """
         warn = partial(self._tell_owner, job, evictions[0].task.pod, "EvictionEndsJob")
         owners = VictimOwners(self._context.informers.eviction_terms.get)

@@ -23,7 +23,7 @@ CHECK_S: Final = 60.0
 
 
 class FaultStore:
-    """Writes nothing until a job has retries."""
+    """Keeps that ConfigMap up to date. It writes nothing until a job has retries."""
 
     def __init__(self, context: GangContext, history: History) -> None:
         self._context = context
@@ -35,7 +35,6 @@ class FaultStore:
 
     @property
     def is_outdated(self) -> bool:
-        """Return whether `write` should run."""
         is_due = self._context.clock.monotonic_s() >= self._checked_s + CHECK_S
         return self._desired != self._written or (is_due and bool(self._desired[0]))
 
@@ -45,7 +44,7 @@ class FaultStore:
             await self._read()
 
     def update(self, decisions: Decisions) -> None:
-        """Take over the outcome of a cycle. Must not be called during one."""
+        """Compute the entries from a cycle's decisions. Must not be called during a cycle."""
         entries = {
             job.group.key: RetryEntry(job.group.owner.uid, remaining_retries(self._history, job))
             for job in decisions.jobs.values()

@@ -1,6 +1,6 @@
 """Keeps a Job from counting its evicted pods, and lets it count those that are spared after all.
 
-One patch removes a pod's finalizer and adds a label, so any leader finds what was left undone.
+One patch *untracks* a pod: it removes the Job's finalizer, and adds a label for the next leader.
 """
 
 from collections import defaultdict
@@ -30,7 +30,7 @@ _RECOUNTING: Final = Waiting(
 
 
 class SparedPods(NamedTuple):
-    """Untracked pods of the job with this `key`."""
+    """Untracked pods that were not evicted after all, of the job with this `key`."""
 
     key: str
     pods: Sequence[Pod]
@@ -38,7 +38,7 @@ class SparedPods(NamedTuple):
 
 
 class RecountWait:
-    """Holds back the pods with which a Job has replaced untracked pods that succeeded.
+    """Delays the pods that a Job created in place of untracked pods that have succeeded.
 
     The Job deletes them once it has counted the successes. Until then they would repeat the work.
     """
@@ -69,7 +69,7 @@ def is_job_pod(pod: Pod) -> bool:
 def spared_pods(
     untracked: Iterable[Pod], jobs: Mapping[str, Job], evicted: Container[str]
 ) -> Iterator[SparedPods]:
-    """Yield the pods to count again. `evicted` has uids, which the cache may still show as running."""
+    """Yield the pods to track again. The cache may still show the `evicted` uids as running."""
     left = [pod for pod in untracked if pod.uid not in evicted]
     if not left:
         return

@@ -1,4 +1,4 @@
-"""Makes the writes of the moves. Each can be repeated, and the next leader can go on after any."""
+"""The API writes that move replicas. Each can be repeated, and a new leader can go on after any."""
 
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator

@@ -21,7 +21,7 @@ _KUEUE_GATES: Final = frozenset({ADMISSION_GATE, TOPOLOGY_GATE})
 
 
 class NamespaceMetrics:
-    """A namespace's counters begin with its first pod, since `increase()` needs an earlier sample."""
+    """Metrics by namespace. Counters start with the first pod, as `increase()` needs a baseline."""
 
     def __init__(self, registry: CollectorRegistry) -> None:
         self._used_s: dict[str, float] = {}
@@ -51,7 +51,7 @@ class NamespaceMetrics:
         )
 
     def observe(self, jobs: Collection[Job], now_s: float) -> None:
-        """Follow the jobs of a cycle."""
+        """Update the series from a cycle's jobs, and drop those of unused namespaces."""
         for namespace in sorted({job.key.partition("/")[0] for job in jobs}):
             if namespace in self._used_s or len(self._used_s) < NAMESPACES_MAX:
                 self._used_s[namespace] = now_s

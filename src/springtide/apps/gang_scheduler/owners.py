@@ -1,4 +1,4 @@
-"""Reads the Job or operator's resource that owns a pod or a PodGroup, and finds whom to tell."""
+"""Reads the workload that owns a pod or a PodGroup, and finds the object to record Events on."""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -35,9 +35,9 @@ async def read_owner(
     owner: Owner,
     resources: Sequence[ApiResource] = QUEUED_WORKLOADS,
 ) -> dict[str, Any] | None:
-    """Return the object, or None if it is gone or of another kind. May raise ClusterError.
+    """Return an owner's object, or None if it is gone or of another kind.
 
-    An owner without a uid matches by its name.
+    An owner without a uid matches by its name. A failed request raises `ClusterError`.
     """
     # The name may come from a label, which can hold what no object is called.
     if not is_subdomain(owner.name):
@@ -75,7 +75,7 @@ def group_or_pod(job: Job, pod: Pod) -> ObjectReference:
 async def users_object(context: GangContext, job: Job, pod: Pod) -> ObjectReference:
     """Return the object that a user made to get this pod, or the nearest one that is known.
 
-    It has its uid, by which `kubectl describe` finds events.
+    The reference has the object's uid, by which `kubectl describe` finds Events.
     """
     owner = pod.owner
     if owner is None:

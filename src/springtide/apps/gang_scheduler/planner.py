@@ -92,7 +92,7 @@ class Decisions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class GangPlanner:
-    """Keeps the engine's state for one term as the leader.
+    """Runs the cycles of one term as the leader, and keeps the engine's state between them.
 
     `prepare` adjusts each pending job, and `may_evict` becomes that of `GangInput`.
     """
@@ -153,7 +153,7 @@ class GangPlanner:
             result = self.scheduler.run_cycle(
                 gang_input, state.tables, state.classifier, now_s=now_s
             )
-            # It reads every pod, so it waits for a cycle that delays no bind.
+            # The search reads every pod, so it waits for a cycle in which it delays no bind.
             if now_s >= self._contests_s + _CONTESTS_S and not result.assignments:
                 contests = find_contests(cache.pods.values(), state, context.scheduler_name)
                 self._contests = [f"{item.message} {item.remedy}" for item in contests]
@@ -195,7 +195,7 @@ class GangPlanner:
         return any(state.faulty for state in self.scheduler.history.faults.values())
 
     def _input(self) -> DecodedInput:
-        """Return the cluster, with the pods of workloads in their gangs."""
+        """Return the cached cluster, with each workload's pods linked to their gang."""
         informers = self._context.informers
         decoded, gangs = informers.cache.input(), informers.workload_gangs
         pods, groups, scheduler = decoded.pods, decoded.pod_groups, informers.gang_scheduler
@@ -250,7 +250,7 @@ def _is_untracked(pod: Pod, context: GangContext) -> bool:
 
 
 def _with_cluster_jobs(pods: tuple[Pod, ...], owners: VictimOwners) -> tuple[Pod, ...]:
-    """Name the job of each pod that a cluster owns, so that it is known when it gets a new cluster."""
+    """Mark each pod of a RayCluster or the like with its job, which may later get a new cluster."""
     jobs = {}
     for pod in pods:
         if pod.owner and pod.owner.kind in CLUSTER_KINDS and (terms := owners.of(pod)):
@@ -259,7 +259,7 @@ def _with_cluster_jobs(pods: tuple[Pod, ...], owners: VictimOwners) -> tuple[Pod
 
 
 def gang_mark(job: Job) -> str | None:
-    """Return `GANG_MARK` for the pods of a job, if only its workload makes it a gang."""
+    """Return the annotation `GANG_MARK` for a job's pods, if the gang has no PodGroup object."""
     group = job.group
     if group is None or group.api != GangApi.ANNOTATION or not (job.minimum > 1 or group.stages):
         return None

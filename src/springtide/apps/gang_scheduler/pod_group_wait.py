@@ -1,4 +1,4 @@
-"""Holds back the pods that Volcano's controller is about to give a PodGroup.
+"""Delays the pods that Volcano's controller is about to give a PodGroup.
 
 The controller annotates a workload's pods one by one, after they appear, and only for the scheduler
 names in its flags. Nothing in the API states those, so a generated PodGroup is the only evidence.
@@ -22,7 +22,7 @@ _SETTLING: Final = Waiting(WaitReason.NOT_ENOUGH_PODS, "the Deployment may still
 
 
 class PodGroupWait:
-    """`is_served` says whether the controller serves the scheduler name; None if that is unknown."""
+    """Finds such pods. `is_served` says if the controller serves our scheduler name, or is None."""
 
     def __init__(self, timeout_s: float) -> None:
         self.is_served: bool | None = None

@@ -1,4 +1,4 @@
-"""Tells the rest of the cluster, on the pods, why they wait, what they hold, and of their gangs.
+"""Writes on pods why they wait, the node that they are nominated to, and which gang they are in.
 
 Each cycle compares the pods with its decisions, so a new leader also clears what is out of date.
 """
@@ -23,7 +23,7 @@ MESSAGE_REFRESH_S: Final = 30.0
 
 
 class PodReports:
-    """`reported` has the reason that each waiting job shows, and since when."""
+    """Keeps the pods up to date. `reported` has each waiting job's shown reason, and since when."""
 
     def __init__(self, controller: GangController, requests: asyncio.Semaphore) -> None:
         self.reported: dict[str, tuple[Waiting, float]] = {}
@@ -61,7 +61,7 @@ class PodReports:
             self.reported[key] = reported, since_s
 
     def _is_brief(self, job: Job) -> bool:
-        """Most incomplete gangs are just being created; do not patch each of their pods."""
+        """Return whether a gang is probably still being created, so that few pods need a patch."""
         waiting, _ = self.reported.get(job.key, (None, 0))
         brief = WaitReason.NOT_ENOUGH_PODS, WaitReason.POD_GROUP
         return waiting is not None and waiting.reason in brief

@@ -26,8 +26,6 @@ _RAW_POD: Final = TypedResource(PODS, msgspec.json.Decoder(dict[str, Any]).decod
 
 
 class JobRecorder(Protocol):
-    """Records an event on a job."""
-
     def __call__(self, job: Job, reason: str, message: str, *, is_warning: bool = True) -> None: ...
 
 

@@ -1,9 +1,8 @@
-"""Gets the volumes and resource claims of a gang's pods ready before any of them is bound.
+"""Gets the volumes and ResourceClaims of a gang's pods ready before any of the pods is bound.
 
-Pods are ready only once the cache shows the results. Their hold on the ledger ends with the bind, and
-a cache that lagged would then offer their volumes and devices again.
-
-After a failure, the job is planned for a minute without the node that failed.
+Pods are ready only once the cache shows the results. A planned pod's entry in the ledger ends with
+the bind, and a cache that lagged would then offer its volumes and devices again. After a failure,
+the job is planned for a minute without the node that failed.
 """
 
 import asyncio
@@ -42,7 +41,7 @@ API_POLL_S: Final = 2.0
 
 
 class _PlannedVolume(msgspec.Struct, frozen=True):
-    """An unbound claim, the nodes of its pods, and its volume unless one is to be provisioned."""
+    """An unbound PersistentVolumeClaim, its pods' nodes, and its volume, or '' to provision one."""
 
     claim: VolumeClaim
     nodes: list[str]
@@ -50,23 +49,23 @@ class _PlannedVolume(msgspec.Struct, frozen=True):
 
 
 class _ImplicitClaim(msgspec.Struct, frozen=True):
-    """The claim that a pod needs for the extended resources that these `classes` supply on its node."""
+    """A pod's ResourceClaim for the extended resources that these `classes` supply on its node."""
 
     assignment: Assignment
     classes: Mapping[str, DeviceClass]
 
 
 class _WrittenClaim(msgspec.Struct, frozen=True):
-    """The devices that a claim has been given, and the node of its first pod."""
+    """The devices that a ResourceClaim has been given, and the node of its first pod."""
 
     allocation: ClaimAllocation
     node: str
 
 
 class PreBind:
-    """The claims of pods that start together. Create it while the cache is as the cycle saw it.
+    """Prepares the volumes and devices of pods that start together, as kube-scheduler's PreBind.
 
-    `is_current` says whether all the pods are still to be bound to their planned nodes.
+    Create it before the cache changes. `is_current` says whether all the pods are still planned.
     """
 
     def __init__(
@@ -151,7 +150,7 @@ class PreBind:
         await self._requests.undo(steps)
 
     async def _device_steps(self) -> list[Step]:
-        """Return a step for each claim, once the pods' own claims exist."""
+        """Return a step for each ResourceClaim, once those from templates exist."""
         planned: dict[str, tuple[ResolvedClaim, ClaimAllocation]] = {}
         for item, claims in self._devices:
             keys = await self._claim_keys(item.task.pod, [claim for claim, _ in claims])
@@ -197,7 +196,7 @@ class PreBind:
         await self._writer.announce_implicit_claim(pod, request_uses(pod.spec, implicit.classes))
 
     async def _claim_keys(self, pod: Pod, planned: Sequence[ResolvedClaim]) -> list[str]:
-        """Wait until a pod's claims exist: a cycle plans with templates in their place."""
+        """Return the keys of a pod's ResourceClaims once they exist. A cycle plans on templates."""
         self._awaited = f"the resource claims of pod {pod.name} to be created", ""
         while True:
             pod = self._cache.pods.get(pod.key, pod)
@@ -287,9 +286,9 @@ class PreBind:
 def _allocations(
     assignment: Assignment, objects: DraObjects
 ) -> Iterator[tuple[ResolvedClaim, ClaimAllocation]]:
-    """Yield each claim of a pod with the devices that it has, or that the cycle chose."""
-    held = assignment.holding.device_claims
-    shared = {claim.key: claim.allocation for claim in held if claim.key}
-    private = (claim.allocation for claim in held if not claim.key)
+    """Yield each ResourceClaim of a pod with the devices that it has, or that the cycle chose."""
+    planned = assignment.holding.device_claims
+    shared = {claim.key: claim.allocation for claim in planned if claim.key}
+    private = (claim.allocation for claim in planned if not claim.key)
     for claim in resolve_claims(assignment.task.pod, objects).claims:
         yield claim, claim.allocation or (shared[claim.key] if claim.key else next(private))

@@ -1,4 +1,4 @@
-"""Watches what autoscalers say of pods. Unlike the informers, a failure does not stop scheduling."""
+"""Watches autoscalers' Events on pods. A failure of this watch does not stop scheduling."""
 
 import asyncio
 from contextlib import suppress
@@ -24,7 +24,7 @@ _LIST_S_MAX: Final = 5.0
 
 
 class ScaleUpEvents:
-    """The events of one term as the leader."""
+    """Collects the autoscalers' Events during one term as the leader."""
 
     def __init__(self, context: GangContext) -> None:
         self._context = context
@@ -45,7 +45,7 @@ class ScaleUpEvents:
                 await self._answered.wait()
 
     def scale_ups(self) -> dict[str, float | None]:
-        """Return `GangInput.scale_ups`."""
+        """Return, by pod uid, when a node was first requested, or None after a refusal."""
         if self._scale_ups is None:
             self._scale_ups = read_scale_ups(self._events.values())
         return self._scale_ups

@@ -121,7 +121,7 @@ def volcano_service(context: GangContext) -> Service:
 
 
 async def _stop[ControllerT: GangController](runner: ControllerRunner[ControllerT]) -> None:
-    """Leave no gang partly bound or partly evicted."""
+    """Finish the running binds and evictions and then stop, so that no gang is left half done."""
     if (controller := runner.controller) is not None:
         with suppress(TimeoutError):
             async with asyncio.timeout(DRAIN_S_MAX):
@@ -149,7 +149,7 @@ def _create_runner[ControllerT: GangController](
 
 
 class _SidecarElector:
-    """Polls a condition that changes with the clock, in place of a lease."""
+    """Stands in for leader election by Lease: polls `is_leader`, and reports each change."""
 
     def __init__(self, is_leader: Callable[[], bool], on_change: LeadershipCallback) -> None:
         self.is_leader = is_leader

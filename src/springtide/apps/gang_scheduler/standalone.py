@@ -39,7 +39,7 @@ from springtide.state.cluster_state import ClusterState
 from springtide.wire.ascend.keys import ORDER_ANNOTATION
 
 AVOID_S: Final = 60.0
-"""How long a job avoids a node on which its claims failed or its bind was denied."""
+"""How long a job avoids a node on which its volumes or devices failed, or its bind was denied."""
 _STATUS_REQUESTS_MAX: Final = 4
 
 
@@ -76,13 +76,13 @@ class StandaloneController(GangController):
         return replace(job, excluded=(*job.excluded, *excluded)) if excluded else job
 
     def may_evict(self, job: Job, /) -> Sequence[EvictionReason]:
-        """Return no kind for a pod that admission denies: it would evict again and again."""
+        """Allow no eviction for a job whose bind was denied: it would evict again and again."""
         if any(task.pod.uid in self._denied for task in job.pending):
             return ()
         return EvictionReason.RECLAIM, EvictionReason.PREEMPT
 
     async def get_ready(self) -> bool:
-        """Delete the implicit claims that were left behind, and check that others can be created."""
+        """Delete leftover implicit ResourceClaims, and return whether a cycle may run."""
         for pod in self._abandoned.find_implicit():
             self.start("release", pod.uid, partial(self._release, pod))
         await self._backed.check_permissions()
@@ -171,7 +171,7 @@ class StandaloneController(GangController):
         earlier: asyncio.Future[bool] | None,
         done: asyncio.Future[bool],
     ) -> None:
-        """Bind all the pods once their claims are ready, or else none."""
+        """Bind all the pods once their volumes and devices are ready, or else bind none."""
         uids = [bind.assignment.task.pod.uid for bind in binds]
         # What an earlier plan still undoes must not undo this one.
         while not self._writing.isdisjoint(uids):  # noqa: ASYNC110 - rare and brief
@@ -215,7 +215,7 @@ class StandaloneController(GangController):
         self._avoided[job.key, node] = reason, self.context.clock.monotonic_s() + AVOID_S
 
     def _on_denied(self, job: Job, bind: PlannedBind, reason: str) -> None:
-        """Leave the node to other jobs after the second denial, unless a gang waits for the pod."""
+        """Note a denied bind. From the second, avoid the node, unless a running gang waits."""
         uid = bind.assignment.task.pod.uid
         is_awaited = job.running and missing_pods(job, ())
         if uid in self._denied and not is_awaited:

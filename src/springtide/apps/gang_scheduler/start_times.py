@@ -10,7 +10,7 @@ from springtide.model.pod import Pod
 
 
 class StartTimes:
-    """A pod counts from its creation, or from its rank's eviction. A gang runs with its last pod.
+    """Times each pod from its creation or its rank's eviction, until its whole gang runs.
 
     `ttl_s` is how long an eviction is remembered for a rank that gets no new pod.
     """
@@ -23,7 +23,7 @@ class StartTimes:
     def note_evictions(
         self, evictions: Sequence[Eviction], jobs: Mapping[str, Job], now_s: float
     ) -> None:
-        """Remember when each rank was first to be evicted. A service's ranks come and go."""
+        """Remember when each rank was evicted, except those of services, which come and go."""
         if not evictions:
             return
         self._evicted_s = {
@@ -36,7 +36,7 @@ class StartTimes:
                 self._evicted_s[owner, task.rank] = task.pod.uid, now_s
 
     def note_bound(self, assignment: Assignment, job: Job | None, now_s: float) -> None:
-        """Begin to watch a pod."""
+        """Start to watch a pod that was just bound, until it runs."""
         task = assignment.task
         created_s = parse_timestamp(task.pod.created) or now_s
         _, evicted_s = self._evicted_s.pop((job.owner if job else "", task.rank), ("", created_s))

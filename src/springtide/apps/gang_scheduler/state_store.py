@@ -1,4 +1,4 @@
-"""Publishes the scheduler's status, and keeps its affinity cache across restarts."""
+"""Publishes the scheduler's status, and stores the workloads' previous nodes across restarts."""
 
 import asyncio
 import math
@@ -43,7 +43,7 @@ _PROBLEMS_MAX: Final = 50
 
 
 class StateStore:
-    """Two ConfigMaps, each written if it has changed: every `INTERVAL_S`, or for an eviction."""
+    """Writes both ConfigMaps if they have changed: every `INTERVAL_S`, or for an eviction."""
 
     def __init__(self, context: GangContext, history: History, log: EvictionLog) -> None:
         self._context = context
@@ -58,7 +58,7 @@ class StateStore:
         self._built_s = self._stamped_s = -math.inf
 
     async def restore_cache(self) -> None:
-        """Load the cache of the previous leader. A failure costs only the preference."""
+        """Load the previous leader's records. After a failure, pods only miss their old nodes."""
         context = self._context
         if not context.config.persists_cache:
             return
@@ -77,7 +77,7 @@ class StateStore:
         self._is_current = False
 
     def changes(self, decisions: Decisions, problems: Iterable[str]) -> list[str]:
-        """Return the keys to write. Must not be called during a cycle."""
+        """Return the keys of the ConfigMaps to write. Must not be called during a cycle."""
         context, now_s = self._context, self._context.clock.monotonic_s()
         if now_s >= self._built_s + (_REFRESH_S if self._is_current else INTERVAL_S):
             self._is_current, self._built_s = True, now_s
@@ -98,7 +98,7 @@ class StateStore:
         return [key for key, text in self._desired.items() if text != self._written.get(key)]
 
     async def save_preemptions(self) -> None:
-        """Let the next leader finish an eviction and keep its hold. A failure does not stop it."""
+        """Try to store the records, so that a new leader finishes evictions and `return-hold`."""
         await self._save(CACHE_KEY)
 
     async def save_log(self) -> None:
@@ -108,7 +108,6 @@ class StateStore:
             await self._save(STATUS_KEY)
 
     async def write(self, key: str) -> None:
-        """Bring one ConfigMap up to date."""
         async with self._locks[key]:
             if self._desired.get(key) != self._written.get(key):
                 await self._write(key, self._desired[key])

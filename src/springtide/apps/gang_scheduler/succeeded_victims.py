@@ -30,7 +30,7 @@ class SucceededVictims:
         self._succeeded: dict[Owner, list[Pod]] = {}
 
     def follow(self, evictions: Iterable[Eviction]) -> None:
-        """Take a cycle's planned evictions, since Volcano carries some of them out by itself."""
+        """Start to follow a cycle's planned victims, including those that Volcano evicts itself."""
         pods = self._context.informers.cache.pods
         for uid, victim in list(self._victims.items()):
             pod = pods.get(victim.key)

@@ -97,7 +97,7 @@ class Resumptions:
                 yield terms.uid, partial(self._resume, terms)
 
     async def _resume(self, terms: EvictionTerms) -> None:
-        """Give up the field, so that a user's own apply of `suspend` stays and meets no conflict."""
+        """Resume a job by giving up the field `suspend`, so that a user's own value stays."""
         context = self._context
         # A user may remove the label at any moment, to keep the job suspended. The write then
         # conflicts, as after any other change, and that change starts the next cycle.
@@ -122,7 +122,7 @@ def _owner(terms: EvictionTerms) -> Owner:
 
 
 def _ref(key: WorkloadKey, obj: dict[str, Any]) -> ObjectRef:
-    """Return a reference to a stored object, which holds only while the object is as it was read."""
+    """Return a reference to a stored object, with its uid and version as preconditions."""
     resource = next(api for api in SUSPENDED_RESOURCES if (api.group, api.kind) == key[:2])
     resource = replace(resource, versions=(obj["apiVersion"].rpartition("/")[2],))
     uid, version = obj["metadata"]["uid"], obj["metadata"]["resourceVersion"]

@@ -1,7 +1,7 @@
-"""Tells the pods with resource claims why they wait if the API server has no DRA that we can use.
+"""Tells pods with ResourceClaims why they wait, if the API server has no DRA that we can use.
 
-Kubernetes 1.30 and 1.31 have only alpha versions. A pod whose claims cannot be read is not pending
-for the engine, so nothing is evicted for it, but no cycle reports on it either.
+Kubernetes 1.30 and 1.31 have only alpha versions. A pod whose ResourceClaims cannot be read is not
+pending for the engine, so nothing is evicted for the pod, but no cycle reports on it either.
 """
 
 from collections.abc import Iterator

@@ -235,7 +235,7 @@ class VolcanoController(GangController):
         return {"status": PERMIT, "victims": [raw for task, raw in evictees if task.uid in uids]}
 
     async def is_job_ready(self, request: JobRequest) -> Response:
-        """Hold a job back until it has Springtide's minimum, which may exceed `minMember`."""
+        """Return whether a job has Springtide's minimum, which may exceed its `minMember`."""
         index = request.job.task_status_index or {}
         ready = sum(len(index.get(status) or ()) for status in READY_STATUSES)
         allocated = index.get(TaskStatus.ALLOCATED) or ()
@@ -244,7 +244,7 @@ class VolcanoController(GangController):
         return {"status": all(ready >= job.minimum or _is_left_to_volcano(job) for job in jobs)}
 
     async def _evict_first(self, evictions: Sequence[Eviction]) -> None:
-        """Volcano deletes its victim once this call returns, and the pod's job would count that."""
+        """Evict the victims before Volcano deletes them, which a Job would count as failures."""
         self.evict(evictions)
         with suppress(TimeoutError):
             async with asyncio.timeout(EVICTION_WAIT_S):
@@ -291,7 +291,7 @@ class VolcanoController(GangController):
                 self.start("pod_status", placed.uid, partial(clear, {"nominatedNodeName": None}))
             return self._miss(job, task)
         if node and is_pipelined:
-            # Volcano would never release these claims, and then never allocate them.
+            # Volcano would never release these ResourceClaims, and then never allocate them.
             return "a pod with claims waits until it can be bound" if placed.has_claims else ""
         if bind is None:
             waiting = self.decisions.result.waiting.get(job.key)

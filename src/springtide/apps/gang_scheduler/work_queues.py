@@ -21,7 +21,7 @@ _TRIES_MAX: Final = 5
 
 
 async def fail_job(context: GangContext, terms: EvictionTerms) -> bool:
-    """Return False if the Job is gone, or is ending already."""
+    """Set FailureTarget on a Job. Return False if the Job is gone, or is ending already."""
     key = terms.key
     for _ in range(_TRIES_MAX):
         owner = Owner(kind=key.kind, name=key.name, uid=terms.uid)
