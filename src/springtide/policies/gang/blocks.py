@@ -38,7 +38,6 @@ class Domain(msgspec.Struct, eq=False, kw_only=True):
     taken: int = 0
 
     def take(self) -> None:
-        """Account for one more block."""
         self.capacity -= 1
         self.free -= self.size
         self.taken += 1
@@ -78,7 +77,7 @@ class Demand(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class BlockTree:
-    """One assignment of a demand. `rows` has the free slots of each innermost domain, best first."""
+    """Assigns the ranks of a `Demand` to nodes. `rows` has each innermost domain's free slots."""
 
     def __init__(
         self, levels: Sequence[Level], rows: Mapping[Path, list[int]], demand: Demand, *, unit: str
@@ -192,7 +191,7 @@ class BlockTree:
     def _proposals(
         self, domain: Domain, ranks: Sequence[int], unplaced: Mapping[int, None]
     ) -> Iterator[tuple[int, Domain]]:
-        """Yield blocks with a child domain, strongest claim first. `unplaced` shrinks meanwhile."""
+        """Yield blocks with a child domain, best match first. `unplaced` shrinks meanwhile."""
         depth, demand = len(domain.path), self._demand
         level = self._levels[depth]
         for block, path in sorted(self._anchored(ranks, depth)):

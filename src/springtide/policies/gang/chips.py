@@ -45,7 +45,7 @@ class Layout(msgspec.Struct, frozen=True, kw_only=True, cache_hash=True):
 
 
 class WholeChips(msgspec.Struct, frozen=True, cache_hash=True):
-    """The chip rule of a layout. With `needs_network`, chips whose link is down are not used."""
+    """The rule for whole chips. With `needs_network`, chips whose link is down are not used."""
 
     layout: Layout
     needs_network: bool = False
@@ -161,13 +161,13 @@ def _up_to(size: int) -> range:
 
 
 def flat(size: int, *, counts: Chips = ()) -> Layout:
-    """Return a node on which any chips can be combined."""
+    """Return the layout of a node on which any chips can be combined."""
     weights = Weights(base=100 * size, unhealthy=100, free=1)
     return Layout(choose=_anywhere, counts=counts or _up_to(size), size=size, weights=weights)
 
 
 def dies(size: int) -> Layout:
-    """Return an A3 node, whose chips are pairs of dies."""
+    """Return the layout of an A3 node, whose chips are pairs of dies."""
     counts = (1, *range(2, size + 1, 2))
     return Layout(
         choose=_pairs, counts=counts, size=size, group=2, weights=Weights(base=512, cost=16)
@@ -175,7 +175,7 @@ def dies(size: int) -> Layout:
 
 
 def meshes(size: int) -> Layout:
-    """Return a node with fully connected groups of four chips."""
+    """Return the layout of a node with fully connected groups of four chips."""
     return Layout(
         choose=_meshes, counts=_up_to(size), size=size, group=4, weights=Weights(base=256, cost=16)
     )

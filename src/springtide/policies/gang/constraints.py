@@ -14,7 +14,7 @@ from springtide.policies.gang.topology import TopologyPolicy, workers_of
 
 
 class _PathLevel(msgspec.Struct, frozen=True):
-    """The nodes whose paths agree up to an index."""
+    """A topology level whose domains are the nodes with the same path up to `depth`."""
 
     name: str
     depth: int

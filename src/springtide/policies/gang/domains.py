@@ -44,7 +44,7 @@ class DomainPolicy(msgspec.Struct, frozen=True):
 
     @property
     def block_size(self) -> int:
-        """Return the size of equal blocks. Unequal ones stop only all together."""
+        """Return how many pods start and stop together: a block, or all if the blocks differ."""
         block = self.constraint
         while len(block.blocks) == 1 and not block.pods:
             (block,) = block.blocks

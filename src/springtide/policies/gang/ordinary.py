@@ -35,7 +35,7 @@ _FAULT_PENALTY: Final = 2 * HOME_LEVELS * _HOME_PENALTY
 _TIE_BREAK: Final = 0.5 / (_IMAGE_BONUS + 2 * _PEER_PENALTY)
 """Scales a service's preferences to less than the score of one device."""
 _IMAGE_LOCALITY: Final = 1.0
-"""Without the preference, an image counts as the full score of kube-scheduler's plugin does."""
+"""Without `prefer_previous_node`, an image counts as much as in kube-scheduler's ImageLocality."""
 
 
 class OrdinaryPolicy(msgspec.Struct, frozen=True):
@@ -81,7 +81,7 @@ class OrdinaryPolicy(msgspec.Struct, frozen=True):
                 self.choose(session, job, replace(task, rank=ranks.take(row, scores)), scores)
 
     def choose(self, session: Session, job: Job, task: Task, scores: Float64) -> None:
-        """Assign a task to the row with the highest score, if any fits."""
+        """Assign a pod to the node with the highest score, if the pod fits any."""
         allocate_best(session, job, task, scores)
 
 
@@ -123,7 +123,7 @@ class _Scorer:
 
 
 class _VacantRanks:
-    """The ranks that no pod of a ReplicaSet has. `counts` are those that ran on each row."""
+    """The ranks that no pod of a ReplicaSet has. `counts` says how many last ran on each node."""
 
     def __init__(self, session: Session, job: Job, preference: Preference) -> None:
         self._contention = session.contention
@@ -155,7 +155,7 @@ class _VacantRanks:
         return rank
 
     def _hardest_first(self, scores: Float64) -> list[int]:
-        """A replica that moves takes over the rank whose node is the hardest to get back."""
+        """Return the vacant ranks, first those whose previous node is the hardest to get back."""
         rows, previous = self._preference.rows, self._preference.previous
 
         def difficulty(rank: int) -> tuple[bool, tuple[float, int]]:

@@ -1,4 +1,4 @@
-"""Which domains take new blocks. The orders are those of MindCluster's Volcano plugin.
+"""Chooses the network domains for new blocks of ranks, as MindCluster's Volcano plugin does.
 
 Each function is a `blocks.Packing` once its keyword arguments are bound. Equal domains keep their
 order.

@@ -24,7 +24,7 @@ from springtide.wire.errors import MalformedObjectError
 
 
 class NodeLevel(msgspec.Struct, frozen=True):
-    """The factory of an ordinary policy on whole chips.
+    """Builds the policy for a job that needs whole chips, and has no constraints between nodes.
 
     `distributed` replaces the layout for jobs of several pods. If the hardware `has_network`,
     such jobs avoid chips whose link is down.

@@ -31,7 +31,7 @@ _BLOCK_RESTART_CYCLES: Final = 6
 
 
 class SuperPods(msgspec.Struct, frozen=True):
-    """The factory of a super-pod policy for nodes of one layout."""
+    """Builds the super-pod policy of a job, for nodes of one chip layout."""
 
     name: str
     layout: Layout
@@ -109,7 +109,7 @@ def _with_new_nodes(
     job: Job,
     count: int,
 ) -> list[Arrangement]:
-    """Let the loosest arrangement locate a new node by its label. No label tells its rack."""
+    """Return the arrangements. The loosest finds a new node's super pod, not its rack, by label."""
     *others, last = arrange(session, job, count)
 
     def locate(labels: Mapping[str, str]) -> Path | None:

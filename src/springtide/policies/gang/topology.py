@@ -25,10 +25,10 @@ _PIN_ATTEMPTS_MAX: Final = 32
 
 
 class Arrangement(msgspec.Struct, frozen=True):
-    """Nested blocks, outermost first. `locate` returns a row's path, or None if it has none.
+    """One way to nest a job's blocks, outermost first. `locate` returns a node's path, or None.
 
-    One that `is_fallback` splits blocks and is used only if no other fits. `locate_new` returns the
-    path of a node that has only its labels yet; parts of it may be `UNKNOWN`.
+    An arrangement that `is_fallback` splits blocks, and is used only if no other fits. `locate_new`
+    returns the path of a node that so far has only labels; parts of the path may be `UNKNOWN`.
     """
 
     levels: tuple[Level, ...]
@@ -129,7 +129,7 @@ def workers_of(job: Job) -> list[Task]:
 
 
 class _Search:
-    """Finds rows for whole blocks of tasks, which are identified by their index."""
+    """Finds nodes for whole blocks of pods. A pod is identified by its index in `tasks`."""
 
     def __init__(
         self,
@@ -176,9 +176,9 @@ class _Search:
     def _pin_minority(
         self, slots: Mapping[int, Int64], arrangement: Arrangement
     ) -> Iterator[tuple[Int64, dict[int, int]]]:
-        """Yield pinnings of the tasks that fit other nodes than most do, with the slots left.
+        """Yield fixed nodes for the pods that fit other nodes than most do, with the slots left.
 
-        This serves a master with its own node selector. Each pinning starts from another domain.
+        This serves a master with its own node selector. Each proposal starts from another domain.
         """
         kinds = Counter(counts.tobytes() for counts in reversed(list(slots.values())))
         common = np.frombuffer(kinds.most_common(1)[0][0], np.int64)

@@ -130,7 +130,6 @@ class DynamicVnpu(msgspec.Struct, frozen=True, kw_only=True):
         return matches if cores in model.high_cores else []
 
     def describe(self, cores: int) -> str:
-        """Return a request for messages."""
         return f"{cores} AI cores with vnpu-level={self.level} and vnpu-dvpp={self.dvpp}"
 
 
