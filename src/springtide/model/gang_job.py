@@ -33,9 +33,9 @@ CHECKPOINT_ANNOTATION: Final = "springtide.io/last-checkpoint"
 
 
 class Task(msgspec.Struct, frozen=True, kw_only=True, gc=False):
-    """One pod of a job. It uses `count` of the job's resource; with none it has no rank.
+    """One pod of a job. It uses `count` of the job's accelerator, and has no rank if that is 0.
 
-    Its queue pays for the `amounts`: its requests, and its claims unless another pod pays for them.
+    Its queue is charged the `amounts`: its requests, and ResourceClaims not charged to another pod.
     """
 
     pod: Pod
@@ -46,9 +46,9 @@ class Task(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 class GonePod(msgspec.Struct, frozen=True, gc=False):
-    """A pod that has ended, but whose `claims` are still allocated.
+    """A pod that has ended, but whose ResourceClaims (`claims`) are still allocated.
 
-    `node` is empty if the claims do not show it, and `ended_s` is 0 if they do not show the time.
+    `node` is empty and `ended_s` is 0 if the ResourceClaims do not show them.
     """
 
     uid: str
@@ -143,7 +143,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
         return -self.priority, not self.created, self.created, self.key
 
     def behind(self, claims: Iterable[RoomClaim]) -> Job:
-        """Return the job without the use of the claimed nodes."""
+        """Return the job barred from the nodes of these claims."""
         added = [claim for claim in claims if claim.nodes]
         return replace(self, claims=(*self.claims, *added)) if added else self
 
@@ -157,18 +157,17 @@ def _may_evict_freely(_: Job) -> Sequence[EvictionReason]:
 
 
 class GangInput(msgspec.Struct, frozen=True, kw_only=True):
-    """What a cycle reads besides the ledger. `grants` are the chips of bound pods, by uid.
+    """What a cycle reads besides the ledger. Pods are keyed by uid, and Deployments by workload.
 
-    `node_pods` has the pods of every scheduler, by the name of their node. A first cycle takes over
-    the claims in `nominations`: the `nominatedNodeName` of pending pods by uid, which the ledger must
-    not count. `scale_ups` has what an autoscaler did about pending pods, by uid: the time at which it
-    first requested a node, or None if its last answer was a refusal.
-    If the scheduler `is_behind_volcano`, no eviction frees a claim for the preemptor.
-    `ends_job` tells whether evicting a pod may end its job for good. The replicas of `deployments`
-    may be moved. They are by `Job.workload`, and None while they are not known.
-    `update_bounds` has the Deployments that are known, also by `Job.workload`.
-    The `assumed` pods look pending, but are being bound, here or by another scheduler.
-    `may_evict` returns the kinds of eviction that the caller can carry out for a job.
+    `grants` has the chips of bound pods, and `node_pods` the pods of every scheduler, by node name.
+    `nominations` has the `nominatedNodeName` of pending pods, which the ledger must not count: a
+    first cycle takes them over as claims. `scale_ups` has when an autoscaler first requested a node
+    for a pod, or None if its last answer was a refusal. If the scheduler `is_behind_volcano`, no
+    eviction frees a ResourceClaim for the preemptor. `ends_job` tells whether evicting a pod may
+    end its job for good. The replicas of `deployments` may be moved (None while those are not
+    known). `update_bounds` has the limits of rolling updates. The `assumed` pods look pending, but
+    are being bound, here or by another scheduler. `may_evict` returns the kinds of eviction that
+    the caller can carry out for a job.
     """
 
     config: GangConfig = GangConfig()
@@ -272,8 +271,8 @@ SHORTAGES: Final = NODE_SHORTAGES | {WaitReason.QUEUE}
 class Waiting(msgspec.Struct, frozen=True, gc=False):
     """The reason why a job waits, and a message with the details.
 
-    The last step of a cycle words the other fields into the message: the `awaited` nodes, which
-    pods are leaving, and the starved jobs `behind` which the job exceeds its queue's limit.
+    A cycle's last step adds the other fields to the message: the `awaited` nodes, which pods have
+    yet to leave, and the starved jobs ahead (`behind`) that use up the queue's limit.
     """
 
     reason: WaitReason
@@ -283,7 +282,7 @@ class Waiting(msgspec.Struct, frozen=True, gc=False):
 
 
 class Blocker(msgspec.Struct, frozen=True, gc=False):
-    """A rule, reservation or budget without which a job would start, and the way out, as clauses."""
+    """A rule, claim or PodDisruptionBudget that alone keeps a job from starting, and the remedy."""
 
     text: str
     remedy: str

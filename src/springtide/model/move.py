@@ -19,9 +19,10 @@ _MARK_CHARS_MAX: Final = 1500
 
 
 class MoveMark(msgspec.Struct, frozen=True, kw_only=True):
-    """The `replica` moves to the `node`, for the `gang`, which is a `Kind/namespace/name`.
+    """A move, as its annotation states it: the `replica` goes to the `node`, for the `gang`.
 
-    The move holds only for this `generation` of the Deployment. `revision` is the ReplicaSet's hash.
+    `gang` is a `Kind/namespace/name`, and `revision` the ReplicaSet's hash. The move is valid only
+    for this `generation` of the Deployment.
     """
 
     deployment: str
@@ -33,7 +34,7 @@ class MoveMark(msgspec.Struct, frozen=True, kw_only=True):
 
     @classmethod
     def of(cls, annotations: Mapping[str, str]) -> Self | None:
-        """Return a pod's mark, unless it has none or one of another version."""
+        """Return the move in a pod's annotations, or None if there is none of this version."""
         text, names = annotations.get(MOVE_ANNOTATION, ""), cls.__struct_fields__
         version, *values = text[:_MARK_CHARS_MAX].split("/", len(names))
         if version != _VERSION or len(values) != len(names):
@@ -49,7 +50,7 @@ class MoveMark(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class DeploymentState(msgspec.Struct, frozen=True, kw_only=True):
-    """It `may_move` unless it is being updated, must have no extra pod, or would then scale out."""
+    """A Deployment, which `may_move` if settled, and if one more pod is allowed and harmless."""
 
     generation: str
     replicas: int
@@ -58,10 +59,10 @@ class DeploymentState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class MoveStep(StrEnum):
-    """What is next for a successor.
+    """The next step of a move.
 
-    It waits for its node and until it is available, and joins the ReplicaSet, which then shrinks.
-    To undo a move, the ReplicaSet gets a ready successor as the first pod to delete.
+    The successor gets its node, becomes available, and joins the ReplicaSet, which then shrinks. To
+    undo a move, the ReplicaSet gets a ready successor as the first pod to delete.
     """
 
     PLACE = "Placing"

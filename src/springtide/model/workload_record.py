@@ -33,9 +33,9 @@ class Wanted(msgspec.Struct, frozen=True, kw_only=True):
 class Preemption(msgspec.Struct):
     """When a job was evicted, and for which other job and workload.
 
-    An earlier leader did it if it `is_inherited`. The job `is_stopped` once none of its pods runs.
-    It `was_chosen` if a like job could have been the victim. Its `return-hold` has ended early if
-    it `is_released`. While it lacks its pods, a `job` like the evicted one would get the `places`.
+    `is_inherited` means that an earlier leader evicted the job, `is_stopped` that none of its pods
+    runs, and `is_released` that its `return-hold` ended early. It `was_chosen` if a similar job
+    could have been the victim. While it has no pods, the `job` as it was would get the `places`.
     """
 
     at_s: float
@@ -54,15 +54,14 @@ class Preemption(msgspec.Struct):
 
 
 class WorkloadRecord(msgspec.Struct, kw_only=True):
-    """`home` has the node on which each rank last ran, and `pending_s` when each last waited.
+    """What the scheduler remembers of a workload. `home` has the node on which each rank last ran.
 
-    `rejected_on` has the nodes whose kubelets have rejected a rank since it last ran.
-    `name` is the owner's namespace, kind and name. `preemption` is set until an evicted workload
-    runs again or ends, and `active_s` is when it last had its pods.
-    `created` is the age of its job at its first eviction.
-    `streak` counts how often it was chosen since another job was the victim in its place. That job
-    is the `substitute` until it restarts, since a peak may yet evict both.
-    While a running gang lacks ranks, room for them is `kept_until_s`.
+    `pending_s` has when each rank last waited, and `rejected_on` the nodes whose kubelets rejected
+    a rank since it last ran. `name` is the owner's namespace, kind and name. `preemption` is set
+    until an evicted workload runs again or ends, and `active_s` is when it last had its pods.
+    `created` keeps the job's creation time from its first eviction. `streak` counts its evictions
+    since another job, the `substitute`, was evicted in its place. It is reset only once that job
+    runs again, since both may yet be evicted. Room for lost ranks is kept until `kept_until_s`.
     """
 
     seen_s: float
@@ -82,8 +81,8 @@ class WorkloadRecord(msgspec.Struct, kw_only=True):
 class Home(msgspec.Struct, frozen=True, kw_only=True):
     """The nodes to which an evicted workload returns, by rank.
 
-    It `is_held` within `return-hold`, which `expires_s`. A report may not know that time.
-    A workload without its pods is expected back until `absent_until_s`, which is otherwise infinite.
+    `is_held` says that `return-hold` keeps the nodes until `expires_s`, which a report may not
+    know. A workload without pods is expected back until `absent_until_s`, otherwise infinite.
     """
 
     wanted: Wanted
@@ -102,7 +101,7 @@ class Home(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def claim(self) -> RoomClaim:
-        """Return the claim of `return-hold` if the home is held, or else that of the gang's turn."""
+        """Return the claim of the gang's `return-hold` while that lasts, or else of its turn."""
         key, nodes = self.wanted.job, frozenset(self.preemption.places)
         if not self.is_held:
             return RoomClaim(
