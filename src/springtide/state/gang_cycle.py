@@ -18,11 +18,11 @@ from springtide.wire.documents import DecodedInput
 from springtide.wire.gang_records import CacheEntry
 
 EARLIER_QUEUES: Final = Queues.KUEUE | Queues.VOLCANO_SCHEDULER
-"""These decide before a cycle, which applies Volcano's queues itself, with their evictions."""
+"""The queues that decide before a cycle. The cycle applies Volcano's Queues itself."""
 
 
 def split_nominations(decoded: DecodedInput) -> tuple[DecodedInput, dict[str, str]]:
-    """Make the scheduler's nominated pods pending again, and return their nodes by UID."""
+    """Return the input without the scheduler's nominations, and the nominated nodes by pod UID."""
     nodes = {
         pod.uid: pod.nominated_node
         for pod in decoded.pods
@@ -43,7 +43,7 @@ def next_cycle(
     taken: Sequence[Assignment] = (),
     without_victims: Container[str] = (),
 ) -> CycleResult:
-    """Return the decisions once `eviction-delay` has passed. The ledger is unchanged.
+    """Return what the next cycle decides once `eviction-delay` has passed. Changes no ledger.
 
     An `earlier` input and the published `records` show where ranks ran. Other schedulers have
     `taken` some places. The jobs `without_victims` are known to evict nothing.

@@ -1,4 +1,4 @@
-"""Makes the forecast from the gang scheduler's next cycle, and from what it has written on its pods."""
+"""Predicts what the gang scheduler does with pending pods, from its next cycle and their status."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -135,7 +135,7 @@ class _Forecaster:
         moves = begun or [move.mark for move in self._moves if move.gang_key == job.key]
         for pod in (task.pod for task in job.pending):
             node = self._assigned.get(pod.uid, "")
-            # A cycle without the scheduler's memory may place a pod that it keeps waiting.
+            # This cycle lacks the scheduler's history, so it may place a pod that really waits.
             if pod.uid in self._promised and not self._has_promised_room(pod):
                 wait = split_eviction(pod.scheduled_message)[1] or pod.scheduled_reason
                 yield pod.uid, PodForecast(victims=victims, wait=wait, is_promised=True)
@@ -187,7 +187,7 @@ class _Forecaster:
             if pod.scheduled_reason == WaitReason.PREEMPTION:
                 words = split_eviction(pod.scheduled_message)[1].replace(",", " ").split()
                 if named := self._jobs.keys() & words:
-                    # It names only the first few.
+                    # The message names only the first few jobs.
                     node = self._input.nominations.get(pod.uid, "")
                     keys.update(named, self._ending_on.get(node, ()))
         return tuple(pod for key in sorted(keys) for pod in self._leaving[key])

@@ -1,4 +1,4 @@
-"""Finds the nodes on which a scheduler must create a claim for the extended resources of a job."""
+"""Finds the nodes on which a job's extended resources come from DRA, and need a ResourceClaim."""
 
 from collections.abc import Collection
 
@@ -27,7 +27,7 @@ def nodes_needing_claims(job: Job, nodes: Collection[Node], objects: DraObjects)
 
 
 def behind_volcano(gang_input: GangInput, decoded: DecodedInput) -> GangInput:
-    """Return the input with Volcano's limits. It takes every request for a device plugin's."""
+    """Return the input as Volcano can serve it: only device plugins supply extended resources."""
     jobs = list(gang_input.jobs)
     reason = "no device plugin offers its devices, and Volcano needs a resource claim for DRA"
     for index, job in enumerate(jobs):

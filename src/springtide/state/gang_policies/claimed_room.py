@@ -1,4 +1,4 @@
-"""Plans around the gang scheduler's claims, which keep only some pods off their nodes."""
+"""Plans a scale-up around the gang scheduler's claims, which bar only some pods from nodes."""
 
 from collections.abc import Callable, Iterable, Sequence
 
@@ -18,7 +18,7 @@ def plan_around_claims(
     snapshot: ClusterSnapshot,
     decoded: DecodedInput,
 ) -> ScaleUpPlan:
-    """Plan as if nothing were held, and again if that gives held room to the wrong pods."""
+    """Plan as if no room were claimed, and again if that gives claimed room to the wrong pods."""
     holdings = snapshot.ledger.holdings
     holders = [pod for pod in inputs.pending if pod.nominated_node]
     returning = [
@@ -45,7 +45,7 @@ def plan_around_claims(
 def _claims(
     placed: Iterable[tuple[Pod, str]], holders: Sequence[Pod], decoded: DecodedInput
 ) -> tuple[set[str], set[str]]:
-    """Return the held nodes of the pods that may take them, and of those that may not."""
+    """Return the claimed nodes whose planned pods may take them, and those whose pods may not."""
     from springtide.state.gang_policies.gang_jobs import queue_of  # noqa: PLC0415 - slow to load
 
     by_node = {pod.nominated_node: pod for pod in holders}

@@ -1,7 +1,8 @@
 """Finds the nodes whose devices both the gang scheduler and another scheduler can give out.
 
 Schedulers do not see each other's decisions until the bind, so the kubelet rejects one of two pods,
-or two claims get one device. Neither can the gang scheduler evict the other's pods, nor keep them from reserved devices.
+or two ResourceClaims get one device. Nor can the gang scheduler evict the other scheduler's pods,
+or keep them from reserved devices.
 """
 
 from collections.abc import Hashable, Iterable, Iterator
@@ -21,7 +22,7 @@ from springtide.state.cluster_state import ClusterState
 
 
 class Contest(NamedTuple):
-    """The nodes that `scheduler` shares with one other scheduler, and a pod of that."""
+    """The `nodes` that `scheduler` shares with another scheduler, and a `pod` of the other."""
 
     scheduler: str
     nodes: list[str]
@@ -63,7 +64,7 @@ def find_contests(pods: Iterable[Pod], state: ClusterState, scheduler: str) -> I
 
 
 def _kinds(pods: Iterable[Pod], state: ClusterState) -> list[Pod]:
-    """Return one of the pods that can use the same stock nodes."""
+    """Return one example of each kind of pod that uses devices without HAMi."""
     by_spec = {p.spec: p for p in pods if not (p.is_finished or p.is_daemon or p.is_mirror)}
     demands = Demands(state.tables.framework.devices or DraObjects())
     models, kinds = state.device_models, dict[Hashable, Pod]()

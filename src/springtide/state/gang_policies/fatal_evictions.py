@@ -21,7 +21,7 @@ _GROUPS: Final = {
 
 
 class VictimOwners(msgspec.Struct, frozen=True):
-    """The jobs that own possible victims. Nothing is said about a job without terms."""
+    """Looks up how the workload that owns a pod reacts to an eviction: its `EvictionTerms`."""
 
     terms_of: Callable[[WorkloadKey], EvictionTerms | None]
 

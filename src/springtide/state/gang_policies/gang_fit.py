@@ -60,7 +60,7 @@ class GangFitCache:
         self._left_out: set[str] = set()
 
     def for_pod(self, pod: Pod) -> GangPlaces | None:
-        """Return the result for the pod's gang. Without one, only a policy's rejection is returned."""
+        """Return how a pod's gang fits. For a pod without a gang, return a policy's refusal."""
         gang = self._by_uid.get(pod.uid)
         if gang is not None:
             result = self._evaluate(gang)

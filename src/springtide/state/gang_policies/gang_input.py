@@ -85,7 +85,7 @@ class GangInputBuilder:
         config: GangConfig,
         scheduler_name: str = "",
     ) -> GangInput:
-        """Return the jobs, NPU nodes and held chips of a cluster's stored pods.
+        """Return the jobs, the NPU nodes and the chips in use, from a cluster's stored pods.
 
         With a `scheduler_name`, only pods that name it form jobs; the chips of all pods count.
         """
@@ -143,7 +143,7 @@ class GangInputBuilder:
 
 
 def _kueue_pods(decoded: DecodedInput, jobs: Sequence[Job]) -> KueuePods:
-    """Kueue's decisions matter only while a job waits."""
+    """Return what Kueue has admitted and evicted, which matters only while a job waits."""
     if not (decoded.kueue and decoded.kueue.workloads and any(job.pending for job in jobs)):
         return KueuePods()
     from springtide.state.kueue.gang_pods import kueue_pods  # noqa: PLC0415 - slow to load

@@ -191,7 +191,7 @@ def _checkpoints_s(tasks: Iterable[Task], group: PodGroup | None) -> tuple[float
 
 
 def _owner(key: str, pod: Pod, gang: GangDefinition | None) -> str:
-    """Return the key in the affinity cache, which must survive the recreation of the pod group."""
+    """Return `Job.owner`, which must stay the same when the PodGroup is created again."""
     owner = (gang.group.owner if gang and gang.group else None) or pod.owner
     if owner is None:
         return key if gang else ""

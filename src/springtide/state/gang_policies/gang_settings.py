@@ -21,7 +21,7 @@ _NO_FLAGS: Final = "The gang scheduler's flags were not read, so preempt and rec
 
 
 class SchedulerSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """`config` has the defaults unless the input's ConfigMap `was_read`.
+    """A scheduler's settings. `config` has the defaults unless its ConfigMap `was_read`.
 
     `assumption` is a sentence on what the input does not say of `gang run`, or ''.
     """

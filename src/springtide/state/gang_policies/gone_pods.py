@@ -1,4 +1,4 @@
-"""Finds the pods that are gone or have finished, and whose claims Kubernetes has yet to deallocate."""
+"""Finds the pods that have ended, and whose ResourceClaims Kubernetes has yet to deallocate."""
 
 from collections import defaultdict
 
@@ -11,7 +11,7 @@ from springtide.wire.documents import DecodedInput
 
 
 def find_gone_pods(decoded: DecodedInput, ledger: Ledger) -> tuple[GonePod, ...]:
-    """Return those whose claims will be free once they, and the ledger's pods that share them, leave."""
+    """Return the ended pods whose ResourceClaims only they and pods in the ledger still use."""
     claims = decoded.device_objects.claims
     kept = [claims[key] for key in ledger.held_claims.kept if key in claims]
     if not kept:
@@ -19,7 +19,7 @@ def find_gone_pods(decoded: DecodedInput, ledger: Ledger) -> tuple[GonePod, ...]
     is_finished = {pod.uid: pod.is_finished for pod in decoded.pods}
     by_uid: dict[str, list[ResourceClaim]] = defaultdict(list)
     for claim in kept:
-        # A pod that a dump lacks may still run, unless its claim is being deleted with it.
+        # A pod that a dump lacks may still run, unless its ResourceClaim is being deleted too.
         is_complete = decoded.has_all_kinds or (claim.is_terminating and claim.owner is not None)
         others = [uid for uid in claim.reserved_for if uid not in ledger.holdings]
         if not claim.has_other_consumers and all(is_finished.get(u, is_complete) for u in others):

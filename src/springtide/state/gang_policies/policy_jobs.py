@@ -132,7 +132,7 @@ class PolicyJobs:
         return None
 
     def unchecked_min_resources(self, on_new_nodes: Container[str]) -> Iterator[InputProblem]:
-        """Yield a problem for each job that gets nodes for its pods alone, given those pods' UIDs."""
+        """Yield a problem for each job whose new nodes cover its pods, but not `minResources`."""
         for job in self.jobs:
             if (
                 job.key in self._with_excess
@@ -244,7 +244,6 @@ def open_session(decoded: DecodedInput, state: ClusterState) -> Session:
 
 
 def describe_waiting(waiting: Waiting) -> str:
-    """Return why a job waits, as a clause."""
     prefix = "the job is invalid: " if waiting.reason is WaitReason.INVALID else ""
     return prefix + waiting.message.rstrip(".")
 

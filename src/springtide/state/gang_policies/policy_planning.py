@@ -139,7 +139,8 @@ class _PolicyPlanner:
         )
 
     def _allocate_partly(self, job: Job, waiting: Waiting) -> None:
-        """Leave the rest of a job to new nodes. `minResources` count only as far as it has pods."""
+        """Place the pods of a job that fit, and leave the rest to new nodes."""
+        # `minResources` count only as far as the job has pods for them.
         minimum, uids = self._policies.covering_pods(job), {task.pod.uid for task in job.pending}
         indexes = (i for i, gang in enumerate(self._gangs) if gang.pending[0].pod.uid in uids)
         if minimum is not None and (index := next(indexes, None)) is not None:
@@ -192,9 +193,9 @@ class _PolicyPlanner:
     def _settle_scale_ups(
         self, plan: ScaleUpPlan, planned: dict[tuple[str, str, str], GangResult]
     ) -> ScaleUpPlan:
-        """Unblock the pods that new nodes help, and drop the planner's word on the other gangs.
+        """Unblock the pods that new nodes help, and drop the planner's results for other gangs.
 
-        On the existing nodes alone, the policy has the last word.
+        On the existing nodes alone, the policy decides.
         """
         on_new_nodes = {pod.uid for step in plan.steps for node in step.nodes for pod in node.pods}
         placed = {pod.uid for pod, _ in plan.placements}

@@ -12,7 +12,7 @@ _REFUSALS: Final = frozenset({NOT_TRIGGERED, "FailedScaleUp", "FailedScheduling"
 
 
 def read_scale_ups(events: Iterable[InputEvent]) -> dict[str, float | None]:
-    """Return `GangInput.scale_ups`."""
+    """Return, by pod uid, when a node was first requested, or None if the last answer refused."""
     first_s: dict[str, float] = {}
     answers: dict[str, float | None] = {}
     own = (event for event in events if event.component in AUTOSCALERS)

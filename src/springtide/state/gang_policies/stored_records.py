@@ -10,7 +10,7 @@ from springtide.wire.gang_records import CacheEntry, StoredEviction, rounded
 
 
 def stored_entries(history: History, waits: Mapping[str, str]) -> Iterator[CacheEntry]:
-    """Yield all records. `waits` says, by job, for which of its previous nodes it waits."""
+    """Yield all records in their stored form. `waits` has the messages of jobs that await nodes."""
     for owner, record in history.cache.records.items():
         entry = CacheEntry(
             owner,
@@ -45,7 +45,7 @@ def stored_entries(history: History, waits: Mapping[str, str]) -> Iterator[Cache
 
 
 def restore_entries(history: History, entries: Iterable[CacheEntry]) -> None:
-    """Take over another process's records. Of one without `eviction`, the pods tell the rest."""
+    """Load another process's records. If an entry lacks `eviction`, the pods tell the rest."""
     for entry in entries:
         history.cache.restore(entry.owner, entry.nodes, last_seen_s=entry.seen, name=entry.name)
         record = history.cache.records[entry.owner]
