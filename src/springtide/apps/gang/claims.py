@@ -10,7 +10,7 @@ from springtide.model.resource_claims import DraObjects, HeldClaim, ResourceClai
 
 
 class SimulatedClaims:
-    """`objects` have the claims of the pods that are not simulated."""
+    """Tracks the simulated pods' ResourceClaims. `objects` has those of all other pods."""
 
     def __init__(self, objects: DraObjects) -> None:
         self._objects = objects
@@ -21,16 +21,16 @@ class SimulatedClaims:
             self._held[assignment.task.pod.uid] = assignment.holding.device_claims
 
     def of(self, pods: Iterable[Pod]) -> DraObjects:
-        """Return the objects while these pods exist, and forget the claims of the others."""
+        """Return the DRA objects with these pods' ResourceClaims, and forget the other pods'."""
         bound = [pod for pod in pods if pod.node_name and pod.uid in self._held]
         self._held = {pod.uid: self._held[pod.uid] for pod in bound}
         if not bound:
             return self._objects
         claims = dict(self._objects.claims)
         for pod in bound:
-            for index, held in enumerate(self._held[pod.uid]):
+            for index, used in enumerate(self._held[pod.uid]):
                 own = ResourceClaim(namespace=pod.namespace, name=f"{pod.uid}:{index}")
-                claim = claims.get(held.key, own)
+                claim = claims.get(used.key, own)
                 users = (*claim.reserved_for, pod.uid)
-                claims[claim.key] = replace(claim, allocation=held.allocation, reserved_for=users)
+                claims[claim.key] = replace(claim, allocation=used.allocation, reserved_for=users)
         return replace(self._objects, claims=claims)

@@ -1,4 +1,4 @@
-"""When a simulated workload's pods are created, and how long deleted ones stay.
+"""Simulates controllers: when a workload's pods are created, and how long deleted pods stay.
 
 No Job backs off. The scheduler keeps its evictions out of a Job's count of failures, and the
 baseline stands for a set-up that suspends the Job, as Kueue does. A RayJob or a Kubeflow job is
@@ -38,7 +38,7 @@ _JOB_KINDS: Final = frozenset(
 
 
 class ControllerRules(msgspec.Struct, frozen=True, kw_only=True):
-    """The defaults are those of a controller that reuses its pods' names, as Volcano's does.
+    """How a controller creates and replaces pods. The defaults reuse pod names, as Volcano does.
 
     `grace_s` applies to pods that state none.
     """
@@ -84,7 +84,7 @@ def _template_grace_s(entry: WorkloadEntry) -> int:
 
 
 class PodController:
-    """Keeps the `pods` of one workload, by key. `missing` counts those that it has yet to create."""
+    """Simulates a workload's controller. `missing` counts the `pods` that it has yet to create."""
 
     def __init__(self, rules: ControllerRules, rng: Rng) -> None:
         self.pods: dict[str, Pod] = {}
@@ -111,7 +111,7 @@ class PodController:
         return has_fewer or bool(batch)
 
     def evict(self, key: str, now_s: int) -> None:
-        """Delete a pod behind the controller's back."""
+        """Delete a pod by eviction, so that the controller has to replace it."""
         self._delete(key, now_s)
         self.missing += 1
 

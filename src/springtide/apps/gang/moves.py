@@ -16,11 +16,11 @@ from springtide.model.move import MOVE_ANNOTATION, DeploymentState, Move, MoveSt
 from springtide.model.workload import HASH_LABEL
 
 LOAD_S: Final = 600
-"""From a replica's start until it is ready."""
+"""The time from a replica's start until it is ready."""
 
 
 class Successors(Tenant):
-    """Has the successors until their services take them. It must be the last of the tenants."""
+    """Owns the successor pods until their services take them. It must be the last tenant."""
 
     def __init__(self, controller: PodController, tenants: Sequence[Tenant]) -> None:
         super().__init__(controller)
@@ -33,7 +33,7 @@ class Successors(Tenant):
         self._ready_s = inf
 
     def sync(self, now_s: int) -> bool:
-        """Also follow the Deployments' counts, and make the pods ready that have loaded."""
+        """Sync the pods, follow the Deployments' counts, and mark the loaded replicas as ready."""
         for key, service in self._services.items():
             count = len(service.controller.pods) + service.controller.missing
             if key not in self.deployments or self.deployments[key].replicas != count:

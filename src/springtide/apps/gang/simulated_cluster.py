@@ -40,7 +40,7 @@ _FIRST_CYCLES_MAX: Final = 20
 
 
 class Restart(msgspec.Struct, frozen=True, kw_only=True):
-    """A rank that ran before is bound again."""
+    """Records that a rank which ran before was bound again, and whether to its previous node."""
 
     job: str
     kind: str
@@ -48,7 +48,7 @@ class Restart(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SimulatedCluster:
-    """`objects` has everything but the nodes, the pods and the tenants' pod groups."""
+    """Simulates one cluster. `objects` has all but the nodes, pods and the tenants' PodGroups."""
 
     def __init__(
         self,
@@ -79,7 +79,6 @@ class SimulatedCluster:
         self._last_node: dict[tuple[str, int, int], str] = {}
 
     def advance_hour(self) -> None:
-        """Simulate the next hour."""
         end_s = self._now_s + HOUR_S
         while (now_s := self._now_s) < end_s:
             # 1. Let the kubelets and controllers act first, so that the cycle sees what they did.
@@ -143,7 +142,6 @@ class SimulatedCluster:
             tenant.running_s = dict.fromkeys(tenant.running_s, START_S)
 
     def _run_cycle(self, now_s: int) -> CycleResult:
-        """Run a cycle and carry out its decisions."""
         cache = self._update_cache()
         with cache.open(clock=MachineClock(), groups=()) as state:
             gang_input = self._inputs.build(cache.input(), state, config=self._config)

@@ -73,7 +73,7 @@ _CACHED_IMAGES: Final = 3
 
 
 class SimulationOptions(msgspec.Struct, frozen=True, kw_only=True):
-    """A node pulls a workload's images in `pull_s` if no node lists their size.
+    """The options of a simulation. A pull takes `pull_s` if no node lists the images' size.
 
     `cached_images` overrides the size of the disks, and `settings` those of the input, by key.
     Demand differs between days by up to `variation`. A training job runs for `job_s` on average.
@@ -261,7 +261,7 @@ def _input_report(decoded: DecodedInput, subjects: Collection[str]) -> InputRepo
 
 
 def _for_simulate(advice: str) -> str:
-    """Name the command that has the dry run, which a simulation lacks."""
+    """Return advice that points to `gang plan` for a dry run, since a simulation has none."""
     return advice.replace("--server-dry-run", "'gang plan --server-dry-run'")
 
 

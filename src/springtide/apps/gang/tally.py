@@ -37,7 +37,6 @@ class Tally:
 
 
 def totals_of(tallies: Sequence[Tally]) -> RunTotals:
-    """Return the figures of several workloads together."""
     counts = Counter[str]()
     for tally in tallies:
         counts.update(tally.counts)

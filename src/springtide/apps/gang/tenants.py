@@ -1,4 +1,4 @@
-"""The users of a simulated cluster. Each joins a demand to a controller, and keeps its figures."""
+"""The users of a simulated cluster. Each tenant has a demand, a pod controller and a tally."""
 
 from collections.abc import Collection, Mapping, Sequence
 from math import inf
@@ -18,7 +18,7 @@ BACKGROUND: Final = "background"
 
 
 class Tenant:
-    """Pods that stay until they are evicted. `running_s` is when each bound pod runs, by uid."""
+    """A tenant whose pods stay until evicted. `running_s` is when each bound pod runs, by uid."""
 
     def __init__(self, controller: PodController, kind: str = "", policy: str = "") -> None:
         self.controller = controller
@@ -38,13 +38,12 @@ class Tenant:
         self.running_s.update(running_s)
 
     def evict(self, keys: Collection[str], now_s: int) -> None:
-        """Evict the pods that one cycle chose."""
         self.tally.counts["evictions"] += len(keys)
         for key in keys:
             self.controller.evict(key, now_s)
 
     def elapse(self, now_s: int, until_s: int) -> None:
-        """Let a time pass in which nothing changes."""
+        """Add a period in which nothing changes to the tally."""
         bound, running = len(self._bound()), len(self._running(now_s))
         pending = self.controller.missing + len(self.controller.pods) - bound
         self.tally.add_time(
@@ -79,8 +78,6 @@ class BackgroundTenant(Tenant):
 
 
 class ServiceTenant(Tenant):
-    """An inference service."""
-
     def __init__(self, controller: PodController, workload: Service) -> None:
         super().__init__(controller, workload.kind, policy_name(workload.job))
         self.workload = workload

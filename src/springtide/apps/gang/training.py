@@ -40,7 +40,6 @@ def drawn_submissions(run_s: float, rng: Rng) -> Iterator[Submission]:
 
 
 def with_checkpoint_annotation(job: Job) -> Job:
-    """Return a job whose pods state their checkpoints."""
     tasks = []
     for task in job.tasks:
         annotations = {**task.pod.annotations, CHECKPOINT_ANNOTATION: format_timestamp(START_S)}
@@ -49,9 +48,9 @@ def with_checkpoint_annotation(job: Job) -> Job:
 
 
 class Training:
-    """A series of like jobs, each under another name. `rng` draws their checkpoint intervals.
+    """A series of similar jobs, each under another name. `rng` draws their checkpoint intervals.
 
-    `evictions` are those that stopped the current job.
+    `evictions` counts the evictions that stopped the current job.
     """
 
     kind = "training"
@@ -126,7 +125,7 @@ class Training:
         return lost_s
 
     def stated_checkpoint(self, now_s: int) -> str:
-        """Return the value of the annotation, if the job has it and has saved since it started."""
+        """Return the checkpoint annotation's value, or '' if the job has none or has not saved."""
         if self._states_checkpoints and (at_s := self._checkpoint_s(now_s)):
             return format_timestamp(at_s)
         return ""

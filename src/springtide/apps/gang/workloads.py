@@ -34,7 +34,7 @@ _ALLOCATION: Final = re.compile(r"huawei\.com/(Ascend|npu).*|hami\.io/.*(allocat
 
 
 class Service:
-    """Scales to the `hourly` counts: of the job's pods, or of the `replicas`, of which it is one."""
+    """A service with `hourly` counts: of its pods, or of the `replicas` of a LeaderWorkerSet."""
 
     kind = "inference"
     generation = 0
@@ -69,7 +69,7 @@ class Service:
         return pods[:count]
 
     def _count(self, now_s: int) -> int:
-        """Scale out at the full hour, and scale in pod by pod, evenly over the hour."""
+        """Return the replica count. It rises at the full hour, and falls evenly over the hour."""
         hour, offset_s = divmod(now_s - now_s % STEP_S - START_S, HOUR_S)
         before, after = self._replicas[max(hour - 1, 0)], self._replicas[hour]
         if after >= before:
@@ -160,7 +160,6 @@ def unbound(pod: Pod) -> Pod:
 
 
 def uniform(rng: Rng, low: float, high: float) -> float:
-    """Return a random number from `low` up to `high`."""
     return low + (high - low) * rng.choice_index(_DRAWS) / _DRAWS
 
 
