@@ -124,6 +124,17 @@ SECTIONS = (
         },
     ),
     Section(
+        "A long queue of gangs",
+        "gang_queue",
+        "`gang run` has a full cluster in memory, with four DaemonSet pods and one job on each node. "
+        "An unchanged cluster gets one cycle in two minutes. The scheduler's own writes are changes "
+        "too, such as the first deletion costs, which it writes for ten replicas a second.",
+        {
+            "unchanged cluster": "CPU while nothing changes",
+            "a new pod is bound": "Binding a new pod",
+        },
+    ),
+    Section(
         "Sidecars",
         "replica_members",
         "Idle sidecars run for a minute, and are scraped every 15 s. The full mode has a real "

@@ -25,7 +25,7 @@ class PodForecast(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     node: str = ""
-    takes_held_room: bool = False
+    takes_claimed_room: bool = False
     victims: Sequence[Pod] = ()
     wait: str = ""
     is_promised: bool = False

@@ -16,11 +16,7 @@ from springtide.model.pod import Pod
 from springtide.model.problem import InputProblem
 from springtide.model.room_claim import ClaimReason
 from springtide.state.cluster_state import build_cluster_state
-from springtide.state.gang_cycle import (
-    EARLIER_QUEUES,
-    next_cycle,
-    split_nominations,
-)
+from springtide.state.gang_cycle import EARLIER_QUEUES, next_cycle, split_nominations
 from springtide.state.gang_evictions import evictions_by_workload, published_entries
 from springtide.state.gang_forecast import GangForecast, PodForecast, promised_pods
 from springtide.state.gang_policies.gang_input import build_gang_input
@@ -141,7 +137,7 @@ class _Forecaster:
                 yield pod.uid, PodForecast(victims=victims, wait=wait, is_promised=True)
             elif node:
                 is_claimed = node in self._claimed and pod.uid not in self._input.nominations
-                yield pod.uid, PodForecast(node=node, takes_held_room=is_claimed)
+                yield pod.uid, PodForecast(node=node, takes_claimed_room=is_claimed)
             elif pod.uid in self._reserved and victims:
                 delay_s = self._input.config.eviction_delay_s
                 yield pod.uid, PodForecast(victims=victims, delay_s=delay_s)

@@ -22,17 +22,10 @@ from springtide.model.gang_job import (
 )
 from springtide.model.problem import InputProblem
 from springtide.policies.gang.registry import policy_name
-from springtide.state.checks.completeness import (
-    denied_pods,
-    unplanned_pods,
-)
+from springtide.state.checks.completeness import denied_pods, unplanned_pods
 from springtide.state.cluster_state import build_cluster_state
 from springtide.state.evaluation import Demand, evaluate
-from springtide.state.gang_cycle import (
-    EARLIER_QUEUES,
-    next_cycle,
-    split_nominations,
-)
+from springtide.state.gang_cycle import EARLIER_QUEUES, next_cycle, split_nominations
 from springtide.state.gang_evictions import is_volcano, published_entries
 from springtide.state.gang_policies.backed_jobs import behind_volcano
 from springtide.state.gang_policies.fatal_evictions import VictimOwners

@@ -15,10 +15,7 @@ from springtide.base.annotations import UNTRACKED_LABEL
 from springtide.edge.cluster.kinds import VOLCANO_POD_GROUPS
 from springtide.engine.gang_scheduler.cycle import Purpose
 from springtide.engine.gang_scheduler.faults import is_restarted_in_place
-from springtide.engine.gang_scheduler.partial_gangs import (
-    FIRST_BIND_ANNOTATION,
-    first_bind_marks,
-)
+from springtide.engine.gang_scheduler.partial_gangs import FIRST_BIND_ANNOTATION, first_bind_marks
 from springtide.engine.gang_scheduler.result import CycleResult
 from springtide.engine.gang_scheduler.return_hold import absent_jobs
 from springtide.engine.scheduler.scoring.image_locality import has_all_images

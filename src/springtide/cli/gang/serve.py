@@ -14,11 +14,7 @@ from springtide.cli.flags import ConnectionFlags, Flags
 from springtide.cli.serving import ServerLogger, read_config_document, run_server
 from springtide.edge import kube
 from springtide.edge.json_log import JsonLogger, Log
-from springtide.edge.machine import (
-    MachineClock,
-    MachineWallClock,
-    random_bytes,
-)
+from springtide.edge.machine import MachineClock, MachineWallClock, random_bytes
 from springtide.model.gang_config import SETTING_KEYS, VOLCANO_CONFIG_KEY, GangConfig
 from springtide.runtime.leader_election import LeaderElectionConfig
 from springtide.runtime.service import Service, open_listeners, serve, shutdown_event

@@ -47,7 +47,7 @@ class Arrivals:
         """Return whether a plan's evictions must wait, and if so set the next cycle's time."""
         if not self._seen_s or not any(step.evicts for step in plan.steps):
             return False
-        tasks = (task for step in plan.steps if step.claimed for task in step.job.pending)
+        tasks = (task for step in plan.steps if step.entitled for task in step.job.pending)
         last_s = max((self._seen_s.get(task.pod.uid, -inf) for task in tasks), default=-inf)
         since_s = min(self._earlier_s, clock.now_s)
         due_s = min(last_s + QUIET_S, since_s + WAIT_S_MAX)

@@ -19,12 +19,7 @@ from msgspec.structs import replace
 from springtide.base.resource_names import CPU
 from springtide.engine.gang_scheduler.candidates import Candidates
 from springtide.engine.gang_scheduler.joint_plan import EvictionPlanner, JointPlan
-from springtide.engine.gang_scheduler.queues import (
-    ROUNDING,
-    free_by_row,
-    requested,
-    share_resource,
-)
+from springtide.engine.gang_scheduler.queues import ROUNDING, free_by_row, requested, share_resource
 from springtide.engine.gang_scheduler.services import runs_service
 from springtide.engine.gang_scheduler.session import Session
 from springtide.engine.gang_scheduler.teams import losses
@@ -96,7 +91,7 @@ class _Search:
         self.best = plan
         self._victims = victims
         self._is_fair = _fairness(planner, plan, victims)
-        self._claims = Counter({step.job.key: step.claimed for step in plan.steps})
+        self._entitled = Counter({step.job.key: step.entitled for step in plan.steps})
         self._planner = replace(planner, jobs=sorted(planner.jobs, key=self._order))
         self._needs = list(islice(_needs(planner.session, plan), _NEEDS_MAX))
 
@@ -134,12 +129,12 @@ class _Search:
 
     def _order(self, job: Job) -> tuple[int, int]:
         """Sort the largest pods first, so that small ones fill in. Every preemptor must fit."""
-        return -job.priority, -job.pending[-1].count if self._claims[job.key] else 1
+        return -job.priority, -job.pending[-1].count if self._entitled[job.key] else 1
 
     def _try(self, victims: set[Victim]) -> bool:
         plan = self._planner.plan([victim for victim in self._victims if victim in victims])
         served = Counter({step.job.key: step.served for step in plan.steps})
-        is_cheaper = served >= self._claims and plan.cost < self.best.cost
+        is_cheaper = served >= self._entitled and plan.cost < self.best.cost
         if is_better := is_cheaper and self._is_fair(plan.victims):
             self.best = plan
         return is_better
@@ -163,7 +158,7 @@ def _needs(session: Session, plan: JointPlan) -> Iterator[_Need]:
     pods = Counter[tuple[str, int, Candidates]]()
     for step in plan.steps:
         resource = share_resource(step.job)
-        for item in step.plan.assignments[: step.claimed]:
+        for item in step.plan.assignments[: step.entitled]:
             if size := requested((item.task,), resource):
                 pods[resource, size, session.evaluate(step.job, item.task)] += 1
     for resource in dict.fromkeys(name for name, _, _ in pods):

@@ -132,7 +132,7 @@ class Preemptor:
             if is_certain := is_certain and not step.evicts:
                 self._carry_out(session, step, result)
                 continue
-            if step.claimed:
+            if step.entitled:
                 result.waiting[step.job.key] = WAITING_FOR_PODS
             self._withdrawn += step.moved
             for victim, task in step.released:

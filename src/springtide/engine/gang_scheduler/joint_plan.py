@@ -29,7 +29,7 @@ class Step(msgspec.Struct, kw_only=True):
     """One job's part of a plan: where its pods go, and which pods are `released` for them.
 
     `moved` has the uids of the job's pods that give up a placement of this cycle for a better one.
-    The job may evict for `claimed` of its pods. The other pods only use room that is left over.
+    The job may evict for `entitled` of its pods. The other pods only use room that is left over.
     """
 
     job: Job
@@ -37,7 +37,7 @@ class Step(msgspec.Struct, kw_only=True):
     released: Sequence[tuple[Job, Task]]
     moved: Sequence[str]
     is_reserved: bool
-    claimed: int
+    entitled: int
 
     @property
     def evicts(self) -> bool:
@@ -104,11 +104,11 @@ class EvictionPlanner(msgspec.Struct, frozen=True, kw_only=True):
         plan.usage = self.shares.usage()
         self.shares.restore(usage)
         # Whether a job could have evicted shows only while all the victims are there.
-        followers = [step for step in plan.steps if not step.claimed]
+        followers = [step for step in plan.steps if not step.entitled]
         if 0 < len(followers) < len(plan.steps):
             fresh = _Pass(self, victims)
             for step in followers:
-                step.claimed = min(fresh.claimable(step.job), step.served)
+                step.entitled = min(fresh.entitled_count(step.job), step.served)
         return plan
 
 
@@ -140,7 +140,7 @@ class _Pass:
         self._starvation.jobs = dict(self._starvation.jobs)
         self._vacated = set(planner.vacated)
         self._displaced: set[str] = set()
-        self._claimable: dict[Hashable, int] = {}
+        self._entitled_counts: dict[Hashable, int] = {}
         rules = ReclaimRules(session, shares, planner.jobs)
         teams = planner.teams and planner.teams.copy()
         self._search_among = partial(
@@ -184,13 +184,13 @@ class _Pass:
                 budgets.update({job.key: keys for job in alike})
         return budgets
 
-    def claimable(self, job: Job) -> int:
+    def entitled_count(self, job: Job) -> int:
         """Return for how many of its pods a job would find victims if it came first."""
-        if (shape := self._shape(job)) not in self._claimable:
+        if (shape := self._shape(job)) not in self._entitled_counts:
             job, reasons = self._evicting(job)
             plans = (self._search.plan(job, reason, reasons) for reason in reasons)
-            self._claimable[shape] = max((plan.claimed for plan in plans), default=0)
-        return self._claimable[shape]
+            self._entitled_counts[shape] = max((plan.entitled for plan in plans), default=0)
+        return self._entitled_counts[shape]
 
     def _evicting(self, job: Job) -> tuple[Job, Sequence[EvictionReason]]:
         """Return the job with only the pods that may evict, and the allowed kinds of eviction."""
@@ -224,7 +224,7 @@ class _Pass:
         return not any(len(session.candidates(job, task)) for task in claiming)
 
     def _apply(self, job: Job, plan: PreemptionPlan) -> Step:
-        claimed = plan.claimed
+        entitled = plan.entitled
         plan, moved = self._with_displaced(job, plan)
         released = self._search.apply(job, plan)
         # A victim may have no tasks, and later jobs must still try the room that it leaves.
@@ -244,7 +244,7 @@ class _Pass:
             released=released,
             moved=moved,
             is_reserved=is_reserved,
-            claimed=claimed,
+            entitled=entitled,
         )
 
     def _leaves_home(self, job: Job, plan: PreemptionPlan) -> bool:

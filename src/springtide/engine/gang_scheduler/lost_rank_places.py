@@ -4,9 +4,7 @@ from msgspec.structs import replace
 
 from springtide.engine.gang_scheduler.allocate import missing_pods, place_job
 from springtide.engine.gang_scheduler.policy import InvalidJobError
-from springtide.engine.gang_scheduler.queues import (
-    QueueShares,
-)
+from springtide.engine.gang_scheduler.queues import QueueShares
 from springtide.engine.gang_scheduler.session import Session
 from springtide.model.gang_job import Assignment, Job, Task
 from springtide.model.volumes import EphemeralVolume

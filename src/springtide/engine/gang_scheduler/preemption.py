@@ -57,11 +57,11 @@ _Filter = Callable[[Victim], object]
 
 
 class PreemptionPlan(msgspec.Struct, frozen=True):
-    """Where a job's pods go once the `victims` have left. The job evicts for `claimed` pods."""
+    """Where a job's pods go once the `victims` have left. The job evicts for `entitled` pods."""
 
     assignments: tuple[Assignment, ...] = ()
     victims: Sequence[Victim] = ()
-    claimed: int = 0
+    entitled: int = 0
 
 
 def required_count(job: Job) -> int:
@@ -126,7 +126,7 @@ class VictimSearch:
             if entitlement.queues and entitlement.count > len(best.assignments):
                 plan = self._pursue(entitlement)
                 if len(plan.assignments) > len(best.assignments):
-                    best = replace(plan, claimed=min(entitlement.count, len(plan.assignments)))
+                    best = replace(plan, entitled=min(entitlement.count, len(plan.assignments)))
             if len(best.assignments) == len(job.pending):
                 break
         return best

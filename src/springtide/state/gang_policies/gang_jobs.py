@@ -11,12 +11,7 @@ from springtide.base.generations import GenerationCache
 from springtide.base.timestamps import parse_timestamp
 from springtide.engine.devices.rejections import NEEDS_HAMI
 from springtide.engine.placement.classes import PodClassifier
-from springtide.engine.placement.demand import (
-    NPU_RESOURCE,
-    Demands,
-    PodDemand,
-    accelerator_request,
-)
+from springtide.engine.placement.demand import NPU_RESOURCE, Demands, PodDemand, accelerator_request
 from springtide.model.gang import PodGroup
 from springtide.model.gang_job import CHECKPOINT_ANNOTATION, DEFAULT_QUEUE, NO_RANK, Job, Task
 from springtide.model.pod import Pod

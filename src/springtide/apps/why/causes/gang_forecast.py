@@ -106,7 +106,7 @@ class ForecastAnswers:
 def _answer(entry: PodWhy, forecast: PodForecast, victims: Victims | None) -> str:
     """Return '' if the entry is right as it is."""
     if forecast.node:
-        if entry.fits or not forecast.takes_held_room:
+        if entry.fits or not forecast.takes_claimed_room:
             return ""
         return (
             f"It fits on {forecast.node}, whose reservation for another job does not apply to it."
