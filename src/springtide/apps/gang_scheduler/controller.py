@@ -287,10 +287,8 @@ class GangController(ABC):
         result = self.decisions.result
         self.wake_at(started_s + result.due_s - now_s)
         # A cycle can change what the next one decides, as when a claim ends that has barred a job.
-        if self.decisions.is_busy or (result.waiting, result.claims) != (
-            earlier.waiting,
-            earlier.claims,
-        ):
+        is_new = result.waiting != earlier.waiting or result.claims != earlier.claims
+        if is_new or self.decisions.is_busy:
             self._due_s, self._changed_s = -inf, started_s
         elif started_s < self._changed_s + RECHECK_S:
             self.wake_at(self._changed_s + RECHECK_S)
