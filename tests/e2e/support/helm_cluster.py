@@ -173,7 +173,9 @@ class HelmCluster:
         layout = self.plane.layout
         root = Path(tempfile.mkdtemp(dir=layout.folder))
         files = dict(self._files(spec, container))
-        paths = "|".join(map(re.escape, files))
+        # An argument may also name the whole folder of a mount.
+        folders = (f"(?<==){re.escape(str(Path(path).parent))}$" for path in files)
+        paths = "|".join([*map(re.escape, files), *folders])
         ports = "|".join(map(str, _named_ports(spec["containers"]).values()))
 
         def localize(text):
