@@ -85,7 +85,11 @@ def test_an_evicted_service_hears_of_it(pool, kind):
     pool.begin_peak()
 
     eventually(lambda: described(pool, f"{kind}/train"), lambda text: "Evicted 1 pod" in text)
-    assert "Lost work" not in described(pool, "pods")
+    # `kubectl describe pods` would fail if the evicted pod went while it runs.
+    of_pods = "--field-selector=involvedObject.kind=Pod"
+    assert "Lost work" not in output(
+        pool, find_kubectl(), "get", "events", of_pods, "-n", pool.name
+    )
     pool.plane.request("DELETE", f"{path}/train")
 
 
