@@ -55,8 +55,12 @@ def test_booleans_take_an_optional_value(name: str) -> None:
     for flag, option in shown(name).items():
         if option.is_flag or is_boolean(option) or str(option.default) in {"true", "false"}:
             spellings = (flag, f"{flag}=true", f"{flag}=false")
-            values = [parse(name, spelling)[option.name] for spelling in spellings]
-            assert values == [True, True, False], flag
+            parsed = [parse(name, spelling) for spelling in spellings]
+            if option.expose_value:
+                assert [values[option.name] for values in parsed] == [True, True, False], flag
+            else:  # It overrides a setting of the gang scheduler.
+                texts = [values["settings"][flag.removeprefix("--")] for values in parsed]
+                assert texts == ["true", "true", "false"], flag
 
 
 @pytest.mark.exhaustive
@@ -152,7 +156,7 @@ def test_documented_commands_use_no_alias() -> None:
         ("autoscaler", "--max-empty-bulk-delete=1", "--max-scale-down-parallelism=1"),
         ("autoscaler", "--scan_interval=5s", "--scan-interval=5s"),
         ("extender", "--http_bind=:1 --kube-timeout=5", "--address=:1 --request-timeout=5s"),
-        ("gang run", "--preempt", ""),
+        ("gang run", "--preempt", "--preempt=true"),
         ("bench openb", "--policy prod,fgd", "--policy fragmentation,fgd"),
     ],
 )
