@@ -53,7 +53,7 @@ def measure() -> Iterator[Figure]:
 
 def play(form: Form) -> dict[str, float]:
     """Return the CPU seconds of the costliest cycle of each step."""
-    scenario, cycle = _Scenario(form), GangController._cycle  # noqa: SLF001
+    scenario, cycle = _Scenario(form), GangController._tick  # noqa: SLF001
 
     async def timed(controller: GangController) -> float:
         # The writes begin only in `act`, and the time of the fake API server is not the scheduler's.
@@ -69,14 +69,14 @@ def play(form: Form) -> dict[str, float]:
         finally:
             del vars(controller)["act"]
 
-    GangController._cycle = timed  # noqa: SLF001
+    GangController._tick = timed  # noqa: SLF001
     # The server freezes its heap, so that no cycle pays for a collection of the whole cluster.
     gc.disable()
     try:
         virtual_time.run(scenario.run())
     finally:
         gc.enable()
-        GangController._cycle = cycle  # noqa: SLF001
+        GangController._tick = cycle  # noqa: SLF001
     return scenario.costs_s
 
 

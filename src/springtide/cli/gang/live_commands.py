@@ -73,10 +73,11 @@ _persist_cache: Final = setting_option(
 )
 pre_pull_option: Final = setting_option(
     "--pre-pull-limit",
-    default="0",
+    type=click.IntRange(0, 1000),
+    default=0,
     show_default=True,
     metavar="NODES",
-    help="Pull the images of waiting gangs in advance, on up to so many nodes at a time, at most 1000.",
+    help="Pull the images of waiting gangs in advance, on at most so many nodes at a time.",
 )
 move_option: Final = setting_option(
     "--move-replicas",
