@@ -41,7 +41,9 @@ def test_a_pod_that_waits_for_further_pods_asks_for_a_cycle_and_for_no_node():
 
     assert cluster.nodes_of("chat") == ["n6", None]
     assert result.waiting["default/chat"].reason is WaitReason.NOT_ENOUGH_PODS
-    assert result.due_s == cluster.now_s + 2
+    # The next cycle follows the bind, and then asks for the end of the wait.
+    start_s = cluster.now_s
+    assert (result.due_s, cluster.cycle().due_s) == (start_s + 1, start_s + 2)
 
 
 def test_two_services_share_one_victim():
